@@ -90,6 +90,17 @@ def probes_of(recording: Recording) -> dict[str, HealthProbe]:
     return {node: facts.health for node, facts in recording.observed.facts.items() if facts.health}
 
 
+def with_modified_file(recording: Recording, path: str) -> Recording:
+    surveys = tuple(
+        survey.model_copy(
+            update={"inventory": survey.inventory.model_copy(update={"files": {**survey.inventory.files, path: "9:9"}})}
+        )
+        for survey in recording.observed.reported_surveys
+        if survey.inventory
+    )
+    return replace(recording, observed=replace(recording.observed, surveys=surveys, reported=surveys))
+
+
 def with_gaps(recording: Recording, generator: random.Random) -> Recording:
     """Leave out up to two nodes, and a random part of what each other node has found."""
     names = sorted(recording.observed.facts)
@@ -212,6 +223,20 @@ def test_a_log_proves_nothing_while_a_program_below_complains(
     verdict = changed_everywhere(programs=programs, api="down").diagnose()
     assert (verdict.cause, bool(changing(verdict))) == ("api_down", is_proved)
     assert any(text in line for line in verdict.evidence) != is_proved
+
+
+@pytest.mark.parametrize("checks", ["etcd etcd-readiness", "etcd informer-sync"])
+@pytest.mark.parametrize(("age_s", "is_proved"), [(20, False), (300, True)])
+def test_a_renewed_certificate_proves_nothing_while_etcd_complains(checks: str, age_s: int, is_proved: bool) -> None:
+    slow = LogMessage(text="slow fdatasync: took 3.0s", age_s=age_s)
+    programs = {
+        "etcd": Program(state="running", pid=8, age_s=9000, log=slow.text, messages=(slow,)),
+        "kube-apiserver": Program(state="running", pid=9, age_s=9000),
+    }
+    proofs = {"readiness": Proof(state="failed", detail=f"/readyz fails: {checks}")}
+    recording = changed_everywhere(programs=programs, api="unready", proofs=proofs)
+    verdict = with_modified_file(recording, "/etc/kubernetes/pki/apiserver.crt").diagnose()
+    assert (verdict.cause, bool(changing(verdict))) == ("api_down", is_proved)
 
 
 def test_the_cure_for_a_webhook_also_ends_the_wait_for_it() -> None:

@@ -78,25 +78,29 @@ def api_faults(node: DataFacts) -> Iterator[Fault]:
 def _shows_cause(node: DataFacts, component: str) -> bool:
     """Return whether the program has said why it cannot work, or a file that it reads at its start has changed.
 
-    A changed manifest proves nothing: kubelet has already restarted the program with it. Nor does its log while
-    a program below it complains.
+    Neither counts while a program below it complains.
     """
     program = node.probe.program(component)
     has_wrong_keys = _WRONG_KEYS.search(program.log + (node.probe.api_log if component == API else "")) is not None
     has_failed_to_start = program.is_fatal and not program.looping_s
-    has_other_files = any(change.component != component for change in node.changes_of(component))
     is_kept_down = bool(program.kubelet_log) or node.was_stopped(component)
-    has_said_why = (has_failed_to_start or has_wrong_keys) and not node.complaints_below(component)
-    return has_said_why or has_other_files or is_kept_down
+    has_own_cause = has_failed_to_start or has_wrong_keys or _has_changed_files(node, component)
+    return is_kept_down or (has_own_cause and not node.complaints_below(component))
+
+
+def _has_changed_files(node: DataFacts, component: str) -> bool:
+    """A changed manifest does not count: kubelet has already restarted the program with it."""
+    return any(change.component != component for change in node.changes_of(component))
 
 
 def _waits_for_etcd(node: DataFacts) -> bool:
     """Return whether the API server only waits for an etcd that responds. Its own settings could look the same."""
     probe = node.probe
-    is_reconfigured = any(change.flag.startswith("etcd") or change.component != API for change in node.changes_of(API))
+    is_reconfigured = any(change.flag.startswith("etcd") for change in node.changes_of(API))
     if node.api != "unready" or node.status is None or is_reconfigured:
         return False
-    if _TLS_ERROR.search(quote_program(node, API) + probe.api_log) and not node.complaints_below(API):
+    has_own_cause = _TLS_ERROR.search(quote_program(node, API) + probe.api_log) or _has_changed_files(node, API)
+    if has_own_cause and not node.complaints_below(API):
         return False
     detail = probe.proof("readiness").detail
     if detail.startswith("/readyz fails:"):
