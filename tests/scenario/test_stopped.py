@@ -1,13 +1,16 @@
 """Events that end a run from outside: invalid input, a killed function or a stopped execution."""
 
 import json
+from datetime import timedelta
 
 import pytest
 
 from builders.machine import BackupMachine, Killed
-from builders.services import START, services_with
+from builders.services import START, MemoryServices, services_with
+from builders.specs import cluster_spec
 from holdfast.backup.outcome import fail, stop
 from holdfast.common.naming import scheduled_run_id
+from holdfast.fleet.status.status import cluster_status
 from holdfast.models.run import CaughtError, FailedEvent, StatusChangeEvent
 
 NAME = scheduled_run_id("prod-1", START)
@@ -41,6 +44,43 @@ def test_stopped_execution_is_reported_and_releases_its_lease(status: str, code:
     assert services.leases.holder("prod-1") is None
     assert [key for key in services.bucket.objects if key.endswith("snapshot.db.zst")] == []
     assert services.notifier.outcomes == [outcome]
+
+
+def stopped_at(phase: str, status: str, services: MemoryServices) -> list[str]:
+    """Stop a backup after an earlier one has failed, and return what `status` says about failures."""
+
+    def kill_at_phase(entered: str) -> None:
+        if entered == phase:
+            raise Killed
+
+    stop(services, status_change("TIMED_OUT", name="earlier"))
+    services.clock.advance(timedelta(minutes=1))
+    with pytest.raises(Killed):
+        BackupMachine(services, on_phase=kill_at_phase).execute("prod-1", START)
+    stop(services, status_change(status))
+    findings = cluster_status(services, services.clusters.get("prod-1")).findings
+    return [finding.text.partition(" at 20")[0] for finding in findings if finding.code == "backup_failed"]
+
+
+@pytest.mark.parametrize(
+    ("phase", "status", "findings"),
+    [
+        ("Verify", "ABORTED", ["the last backup failed"]),
+        ("Retain", "ABORTED", []),
+        ("Finished", "ABORTED", []),
+        ("Finished", "TIMED_OUT", ["the last backup is verified, but its run failed in phase Retain"]),
+    ],
+)
+def test_a_verified_backup_is_not_called_failed(phase: str, status: str, findings: list[str]) -> None:
+    assert stopped_at(phase, status, services_with()) == findings
+
+
+@pytest.mark.parametrize(
+    ("phase", "findings"),
+    [("Lock", ["the last backup is verified, but its run failed before locking it"]), ("Finished", [])],
+)
+def test_an_interruption_that_leaves_a_backup_unlocked_is_reported(phase: str, findings: list[str]) -> None:
+    assert stopped_at(phase, "ABORTED", services_with(cluster_spec(lock={"mode": "governance", "days": 7}))) == findings
 
 
 @pytest.mark.parametrize("raw", [None, "text", 7, [], {}, {"cluster": "../x"}, {"cluster": "prod-1", "extra": 1}])

@@ -51,6 +51,7 @@ from holdfast.runs.run_spec import pin_run_storage, spec_of_run
 from holdfast.runs.services import Services
 
 REPORT = "report.json"
+_PHASES_AFTER_LOCK = ("Retain", "Compare", "Finished")
 
 
 def finish(services: Services, run: BackupRun, warnings: tuple[str, ...] = ()) -> Outcome:
@@ -155,7 +156,20 @@ def fail(services: Services, event: FailedEvent) -> Outcome:
         imported=bool(run and run.imported),
         warnings=_clean_up(services, run) if run else (),
     )
+    if run:
+        with suppress(HoldfastError):  # report the failure anyway
+            outcome = _with_kept_backup(services, run, outcome)
     return _conclude(services, outcome)
+
+
+def _with_kept_backup(services: Services, run: BackupRun, outcome: Outcome) -> Outcome:
+    """Record that the run has a verified backup, if it got that far."""
+    entry = find_backup(services.reader, run.cluster_id, run.backup_id)
+    if entry is None or not is_verified(entry.state):
+        return outcome
+    lacks_lock = outcome.phase not in _PHASES_AFTER_LOCK and spec_of_run(services, run).lock is not None
+    warnings = (*outcome.warnings, f"backup {run.backup_id} is verified and was kept")
+    return outcome.model_copy(update={"kept_backup": "unlocked" if lacks_lock else "complete", "warnings": warnings})
 
 
 def _with_ways_out(services: Services, run: BackupRun, error: ErrorInfo) -> ErrorInfo:
@@ -236,8 +250,6 @@ def _clean_up(services: Services, run: BackupRun) -> tuple[str, ...]:
             names = (SNAPSHOT, GZIPPED_SNAPSHOT, SIGNATURE) if entry else ()
             services.remover.remove(backup_key(run.cluster_id, run.backup_id, name) for name in names)
             remove_secrets(services, run.cluster_id, run.backup_id)
-        elif is_verified(entry.state):
-            warnings = (*warnings, f"backup {run.backup_id} is verified and was kept")
     except HoldfastError as error:
         return (*warnings, f"could not clean up {prefix}; the next run will retry: {error}")
     return warnings

@@ -331,6 +331,9 @@ class Figures(StoredModel):
     sha256: str = ""
 
 
+KeptBackup = Literal["", "complete", "unlocked"]
+
+
 class Outcome(StoredModel):
     """The result of a run, as sent to EventBridge and SNS and stored as a report in S3."""
 
@@ -352,6 +355,8 @@ class Outcome(StoredModel):
     forward_command: str = Field(default="", exclude_if=lambda value: not value)
     # The run imported a file, and so says nothing about the cluster.
     imported: bool = Field(default=False, exclude_if=lambda value: not value)
+    # Set if the run failed after its backup was verified. An `unlocked` one lacks some of its Object Lock.
+    kept_backup: KeptBackup = Field(default="", exclude_if=lambda value: not value)
     # The kinds that a backup through the Kubernetes API could not list, and why.
     unlisted: str = Field(default="", exclude_if=lambda value: not value)
     # Set if this backup shows that the cluster has lost its data. The first warning then describes it.
@@ -380,6 +385,11 @@ class Outcome(StoredModel):
     def remarks(self) -> tuple[str, ...]:
         """The warnings that are not tasks."""
         return self.warnings[len(self.task_machines) :]
+
+    @property
+    def has_only_skipped_upkeep(self) -> bool:
+        """Whether a backup was complete when its run was interrupted. The next run applies the retention policy."""
+        return self.kept_backup == "complete" and self.error is not None and self.error.code == "run_aborted"
 
     @property
     def is_merge(self) -> bool:

@@ -27,6 +27,8 @@ def last_failures(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
     outcomes = [each.outcome for each in records if each.outcome is not None]
     findings: dict[str, Finding] = {}
     for outcome in _failed_since_success(sorted(outcomes, key=lambda each: each.finished_at, reverse=True)):
+        if outcome.has_only_skipped_upkeep:
+            break
         code = BACKUP_FAILED if outcome.job == "backup" else CHANGE_FAILED
         findings.setdefault(code, _finding(code, outcome))
     return tuple(findings.values())
@@ -165,4 +167,12 @@ def _finding(code: str, outcome: Outcome) -> Finding:
     error = outcome.error
     detail = f": {sanitize(error.message, _MAX_MESSAGE_LENGTH)} [{error.display_code}]" if error else ""
     hint = (error.hint if error else "") or f"holdfast run show {outcome.run_id}"
-    return refuse(code, f"the last {JOB_NAMES[outcome.job]} failed at {moment(outcome.finished_at)}{detail}", hint)
+    return refuse(code, f"{_what_failed(outcome)} at {moment(outcome.finished_at)}{detail}", hint)
+
+
+def _what_failed(outcome: Outcome) -> str:
+    if outcome.kept_backup == "unlocked":
+        return "the last backup is verified, but its run failed before locking it"
+    if outcome.kept_backup == "complete":
+        return f"the last backup is verified, but its run failed in phase {outcome.phase}"
+    return f"the last {JOB_NAMES[outcome.job]} failed"

@@ -207,7 +207,7 @@ def _create(folder: Path) -> None:
 
 
 def describe_interruption(services: Services, execution: Execution, view: ExecutionView) -> tuple[str, ...]:
-    """Return the lines for the user. There are none if the run had stored its outcome before the process died."""
+    """Return the lines for the user. There are none if the run had done its job before the process died."""
     request = json.loads(view.input)
     if execution.machine == "fleet":
         clusters = " ".join(request["clusters"])
@@ -216,7 +216,7 @@ def describe_interruption(services: Services, execution: Execution, view: Execut
     if execution.machine == "drill":
         return (f"warning: a drill of {cluster} was interrupted. To repeat it: holdfast drill run {cluster}",)
     record = services.runs.get(cluster, request.get("resume") or request.get("abort") or execution.name)
-    if record.outcome is None or record.outcome.error is None:
+    if record.outcome is None or record.outcome.error is None or record.outcome.has_only_skipped_upkeep:
         return ()
     warning = f"warning: the {JOB_NAMES[record.job]} {record.run_id} was interrupted in phase {record.outcome.phase}"
     if request.get("upload"):
