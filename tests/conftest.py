@@ -15,6 +15,7 @@ from xdist.scheduler import LoadScopeScheduling
 
 from builders import parts
 from builders.disk_space import FixtureCleanup, StopWhenFull
+from builders.failure_logs import FailureLogs
 from builders.own_network import leave_the_network
 from builders.progress import Progress
 from builders.quick_run import QuickRun
@@ -74,7 +75,7 @@ GROUPS = (
     ("e2e/test_upgrade",),
     ("scenario/test_restore_faults",),
     ("scenario/test_openshift_member_faults",),
-    # In one process, each of these three files would take more than half an hour.
+    # These three files take so long that each is shared between two processes.
     ("scenario/test_disasters.py::test_the_advice_alone_cures_it[OpenShift",),
     ("scenario/test_returning_members.py::test_real_kubeadm",),
     (
@@ -147,6 +148,7 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_sessionstart(session: pytest.Session) -> None:
     plugins = session.config.pluginmanager
     plugins.register(FixtureCleanup())
+    plugins.register(FailureLogs())
     if session.config.getoption("quick", default=False):
         plugins.register(QuickRun())
     if part := session.config.getoption("part", default=None):

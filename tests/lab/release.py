@@ -1,6 +1,5 @@
 """The programs of one Kubernetes release, with its etcd, and the images that a node needs of them."""
 
-import fcntl
 import os
 import re
 import subprocess
@@ -8,6 +7,7 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from holdfast.runtime.workstation.locks import acquire
 from lab.images import write_image
 from lab.node import PAUSE, REGISTRY
 
@@ -38,10 +38,7 @@ class Release:
 
     def images(self, folder: Path = IMAGES) -> tuple[Path, ...]:
         """Return the archives of the images, building them on first use."""
-        folder.mkdir(parents=True, exist_ok=True)
-        # In a new checkout, several test processes get here at once.
-        with (folder / "lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        with acquire(folder / "lock"):  # in a new checkout, several test processes get here at once
             return self._build_missing_images(folder)
 
     def _build_missing_images(self, folder: Path) -> tuple[Path, ...]:

@@ -244,7 +244,7 @@ def test_an_encrypted_copy_is_enough_if_the_backup_machine_is_lost_too(
 
             wait_for(is_copied, "the copy of the capture", 60)
         credentials = [path.read_bytes().strip()[-60:] for path in (tmp_path / "data/credentials").iterdir()]
-        shutil.rmtree(tmp_path / "data")
+        (tmp_path / "data").rename(tmp_path / "lost")  # a failure's report needs its logs
         (scene.user.folder / "prod-1.yaml").unlink()
 
         with scene.loss("shop", "web", "login", "ledger"):
