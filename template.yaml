@@ -5710,7 +5710,7 @@ Resources:
 Outputs:
   Release:
     Description: Version of the package that this template belongs to
-    Value: "0.11.0"
+    Value: "0.12.0"
   SnapshotsBucket:
     Value: !Ref SnapshotsBucket
   SecretsBucket:

@@ -15,7 +15,7 @@ import pytest
 from builders.embedded import PROJECT
 from holdfast.runtime.workstation.commands import FUNCTIONS_PYTHON
 
-LAST_RELEASE, EARLIER_RELEASE = "5d5404d3a588", "0b74cdb6eb1a"
+LAST_RELEASE, EARLIER_RELEASE = "902b225a947b", "0b74cdb6eb1a"
 _RUN = "from holdfast.cli.main import run; run()"
 
 

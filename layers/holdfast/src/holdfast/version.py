@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:  # every cold start loads this module, so the functions import what they need
     from pathlib import Path
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 
 # The Lambda layer omits part of the source, so its Makefile records the build id in this file.
 _STAMP = "build-id"
