@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import urlsplit
 from xml.sax.saxutils import escape
@@ -104,7 +105,10 @@ def _at_store(request: NodeRequest, stack: ExitStack) -> NodeResponse:
     method, headers = ("GET", {}) if request.body is None else ("PUT", _put_headers(request))
     with _store_errors(url):
         response = session.send(AWSPreparedRequest(method, url, headers, request.body, stream_output=True))
-    stack.callback(response.raw.close)
+        stack.callback(response.raw.close)
+        if response.status_code >= HTTPStatus.MULTIPLE_CHOICES:  # the client may have read such a body already
+            return NodeResponse(response.status_code, (response.content,))
+    response.raw.enforce_content_length = True  # the client leaves that to its caller
 
     def chunks() -> Iterator[bytes]:
         with _store_errors(url):
