@@ -154,7 +154,7 @@ def start_calls() -> tuple[str, ...]:
     client = _RecordingClient()
     machine = StepFunctionsExecutions(client, "arn:aws:states:eu-west-1:000000000000:stateMachine:bench")
     event = ScheduleEvent(cluster="bench", scheduled_time=datetime(2026, 1, 1, tzinfo=UTC))
-    start_scheduled(cast("Services", SimpleNamespace(executions=machine)), event)
+    start_scheduled(cast("Services", SimpleNamespace(executions=machine, folder=None)), event)
     return tuple(client.calls)
 
 
