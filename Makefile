@@ -62,7 +62,7 @@ once = $(if $(filter-out 1,$(PART)),,$1)
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = tests/unit $(addprefix --ignore=tests/unit/,common/node_scripts adapters/transports emulator runtime/workstation)
 
-.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages newest-python optional-axe page-test newest-etcd simulate e2e demo demo-aws recording samples picture local bench build package clean
+.PHONY: help setup system tools platform requirements proto iam-page openapi cluster-schema commands-page parts golden lint lint-quick lint-types lint-template check format test test-rest test-all test-release suite slow-checks before-tests before-rest compile-tests programs packages newest-python optional-axe page-test newest-etcd simulate mutants e2e demo demo-aws recording samples picture local bench build package clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -112,7 +112,7 @@ platform:
 # The functions get the versions that the tests use, even if only a test's tool rules out a newer one.
 requirements: $(UV) ## pin the newest versions that requirements/*.in allow (needs the registry)
 	cd requirements && for set in development lambda sam awscli uv etcd; do $(COMPILE) $$set.in -o $$set.txt || exit 1; done
-	cd requirements && $(COMPILE) --constraints development.txt runtime.in -o runtime.txt
+	cd requirements && for set in runtime mutants; do $(COMPILE) --constraints development.txt $$set.in -o $$set.txt || exit 1; done
 	cd requirements && $(COMPILE) --exclude-newer 2026-03-05 $(NEWER_FOR_EMBEDDED:%=--exclude-newer-package %=false) \
 		--overrides embedded-overrides.in embedded.in -o embedded.txt
 
@@ -252,6 +252,11 @@ test-release: platform ## run the etcd and kubeadm tests on the official builds 
 
 simulate: setup ## simulate clusters' lives for MINUTES=5, or replay SEED=N or STORY=FILE (tests/README.md)
 	@PYTHONPATH=tests $(BIN)/python -m simulation $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(STORY),--story $(STORY))
+
+mutants: setup ## mutate the rules for trust, retention and restores, and list what no quick test notices (tests/README.md)
+	$(PIP_INSTALL) -p $(BIN)/python -r requirements/mutants.txt
+	PYTHONPATH=tests $(BIN)/python -m builders.mutants run $(ONLY:%='%')
+	PYTHONPATH=tests $(BIN)/python -m builders.mutants results
 
 e2e: SYSTEM += $(NETWORK) $(OPTIONAL)
 e2e: setup system packages ## back up and restore a real cluster, created locally or set by HOLDFAST_E2E_KUBECONFIG (tests/README.md)
