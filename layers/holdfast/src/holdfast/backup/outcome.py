@@ -111,9 +111,7 @@ def _diagnose(services: Services, run: BackupRun) -> tuple[LostData | None, tupl
     rewinds = find_rewinds(entries, {each.backup_id for each in ranked if each.has("future_dated")})
     own = [each for each in rewinds if each.after.backup_id == run.backup_id]
     falls = (each.loss for each in ranked if each.backup_id == run.backup_id and each.loss and each.loss.is_fall)
-    new_fall = (
-        each.findings[0] for each in falls if each.first and each.first.backup_id == run.backup_id and not run.imported
-    )
+    new_fall = (each.findings[0] for each in falls if each.first.backup_id == run.backup_id and not run.imported)
     findings = (loss_finding(loss),) if loss else (*rewind_findings(own), *new_fall)
     return loss, tuple(f"{each.text}. {each.hint}" for each in findings)
 

@@ -213,15 +213,15 @@ def _settled_falls(entries: Sequence[BackupEntry], losses: Mapping[str, DataLoss
 
     A restore of the cluster's own data does not count. It ends an outage, and says nothing about the deletion.
     """
-    wipes = (each.noticed_at for each in losses.values() if each.is_wipe and each.first and not each.first.imported_at)
-    until = max([now - FALL_HOLD, *filter(None, wipes)])
+    wipes = (each.noticed_at for each in losses.values() if each.is_wipe and not each.first.imported_at)
+    until = max([now - FALL_HOLD, *wipes])
     by_id = {each.backup_id: each for each in entries}
 
     def is_own_data(source: str) -> bool:
         return source in by_id and by_id[source].emergency
 
     def is_settled(loss: DataLoss) -> bool:
-        if not (loss.is_fall and loss.first and loss.noticed_at):
+        if not loss.is_fall:
             return False
         before, source = by_id[loss.last_good], loss.first.next_restore
         # The revision shows a restore even if the catalogue has lost its marker, or the restore was manual.
@@ -380,7 +380,7 @@ def newest_with_fallbacks(
     chosen = {each.backup_id for each in (*usable[:count], *(next(each, None) for each in fallbacks)) if each}
     # Without the first backup that shows it, an old fall would look recent, and hold `latest` back again.
     falls = (each.loss for each in usable if each.backup_id in chosen and each.loss and each.loss.is_fall)
-    chosen |= {each.first.backup_id for each in falls if each.first} & {each.backup_id for each in usable}
+    chosen |= {each.first.backup_id for each in falls} & {each.backup_id for each in usable}
     # Held backups are always recovered, so the others will be compared with them.
     return chosen | witnesses(ranked, chosen | {each.backup_id for each in usable if each.entry.held}).keys()
 

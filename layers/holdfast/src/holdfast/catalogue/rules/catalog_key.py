@@ -23,7 +23,7 @@
     <cluster>/catalog/taken-over.<backup>                                          the newest when a folder took over
     <cluster>/catalog/<backup>.s.own                                               an owner took it after that
 
-Sizes are in bytes. `resources` is the digest from `backups/suspicion.py`, or "-" if there is none. It is "dirty" if the
+Sizes are in bytes. `resources` is the digest from `suspicion.py`, or "-" if there is none. It is "dirty" if the
 backup was forced while the cluster was changing; such a backup is never verified. It is followed by "-gaps" and a
 digest of the missing kinds if a backup through the Kubernetes API could not list them all, or by "-bundles" and a
 digest of the nodes that failed to upload their secrets bundle. A backup that was sealed and later verified has two keys

@@ -117,14 +117,11 @@ def diagnose(
     )
 
 
-def with_last_point(
-    loss: LostData, timeline: Timeline, *, is_latest: bool = True, emptied_revision: int = 0
-) -> LostData:
+def with_last_point(loss: LostData, timeline: Timeline, *, emptied_revision: int = 0) -> LostData:
     """Note that the log continues the last good backup.
 
     The range's end narrows the time only if the revision fell. Otherwise the log may run on across the loss.
     """
-    del is_latest  # the command names no point
     found = next((each for each in timeline.ranges if _continues(each, loss)), None)
     if found is None:
         return loss

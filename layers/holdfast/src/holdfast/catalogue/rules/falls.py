@@ -98,7 +98,7 @@ def kept_for_falls(ranked: Sequence[BackupAssessment], kept: Collection[str]) ->
     needed = {}
     for each in takewhile(lambda each: not each.entry.accepted, history):
         loss = each.loss
-        if not (loss and loss.is_fall and loss.first):
+        if not (loss and loss.is_fall):
             continue
         if history[0].entry.taken_at - loss.first.taken_at <= timedelta(days=KEPT_DAYS):
             needed[loss.last_good] = f"the last backup before the cluster shrank, kept for {KEPT_DAYS} days"
@@ -121,7 +121,7 @@ def _open_fall(ranked: Sequence[BackupAssessment]) -> _Fall | None:
     before = next((each.entry for each in history[1:] if each.backup_id <= loss.last_good), None)
     if before is None:
         return None
-    held_until = loss.noticed_at + FALL_HOLD if loss.noticed_at and not history[0].can_be_latest else None
+    held_until = None if history[0].can_be_latest else loss.noticed_at + FALL_HOLD
     return _Fall(before, history[0].entry, loss.evidence, held_until)
 
 

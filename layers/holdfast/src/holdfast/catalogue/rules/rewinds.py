@@ -76,7 +76,7 @@ def _ahead_of(entry: BackupEntry, earlier: Sequence[BackupEntry]) -> tuple[Backu
 
 def newest_undisputed(entries: Sequence[BackupEntry]) -> BackupEntry | None:
     """Return the cluster's newest own backup since the last restore that no member has contradicted."""
-    own = (each for each in verified_entries(entries) if each.is_witness and not (each.imported_at or each.is_foreign))
+    own = (each for each in verified_entries(entries) if not (each.imported_at or each.is_foreign))
     sound = (each for each in own if not (each.contradiction or each.undone or each.next_restore))
     return max(sound, key=lambda each: each.backup_id, default=None)
 

@@ -84,19 +84,15 @@ class DataLoss:
 
     findings: tuple[Finding, ...]
     last_good: str
-    first: BackupEntry | None = None
-    is_wipe: bool = False
-    is_fall: bool = False
-    keys_before: int = 0
-    reason: str = ""
+    first: BackupEntry
+    is_wipe: bool
+    is_fall: bool
+    keys_before: int
+    evidence: str
 
     @property
-    def evidence(self) -> str:
-        return self.reason or self.findings[0].text.partition(": ")[2]
-
-    @property
-    def noticed_at(self) -> datetime | None:
-        return (self.first.uploaded_at or self.first.taken_at) if self.first else None
+    def noticed_at(self) -> datetime:
+        return self.first.uploaded_at or self.first.taken_at
 
 
 class _Anomaly(NamedTuple):
@@ -266,7 +262,7 @@ def _compare(entry: BackupEntry, ancestry: _Ancestry) -> _Comparison:
         is_wipe=is_wipe,
         is_fall=is_fall,
         keys_before=keys_before,
-        reason=anomalies[0].text,
+        evidence=anomalies[0].text,
     )
     if earlier and earlier.is_wipe and not is_wipe:  # a manual restore has brought back the old identity
         loss = replace(loss, last_good=earlier.last_good)
