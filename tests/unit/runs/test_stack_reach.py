@@ -72,6 +72,13 @@ def test_doctor_reports_a_private_address_outside_a_vpc(host: str, is_reported: 
     assert not list(private_address_findings([cluster_spec(transport=ssh | jump)]))
 
 
+@pytest.mark.parametrize("other", ["cp.example", "127.0.0.1"])
+def test_doctor_accepts_private_nodes_if_the_functions_may_reach_another(other: str) -> None:
+    nodes = [{"name": "n1", "host": "192.0.2.11"}, {"name": "n2", "host": other}]
+    ssh = {"kind": "ssh", "user": "root", "credentials": "holdfast/prod-1/ssh", "nodes": nodes}
+    assert not list(private_address_findings([cluster_spec(transport=ssh)]))
+
+
 def test_a_backup_that_gets_no_connection_names_both_ways_out() -> None:
     services = services_with(cluster_spec())
     services.member.facts_result = TransientError("etcd_unreachable", "no route to host")

@@ -4,15 +4,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from builders.etcd_facts import etcd_facts, failure, status
+from builders.etcd_facts import etcd_facts, failure, member, status
 from holdfast.backup.rules.corruption import (
+    compared_revision,
     corrupt_members,
+    disputed_members,
     has_unattributed_corruption,
     has_uncompared_members,
     has_unequal_members,
+    members_behind,
+    members_gone_back,
+    revision_to_compare,
+    with_doubts,
 )
 from holdfast.backup.rules.member_choice import choose_member
 from holdfast.formats.node_output.etcdctl import alarms_in
+from holdfast.models.backup import MemberDoubt
 from holdfast.models.etcd import Alarm, EtcdFacts, MemberDigest, MemberStatus
 from holdfast.restore.inspection.rules.quorum import tally
 
@@ -81,3 +88,98 @@ def test_a_timeout_or_a_compaction_proves_neither_a_difference_nor_agreement(odd
     facts = compared((100, usual), (100, usual), (100, odd))
     assert (corrupt_members(facts), has_uncompared_members(facts)) == (frozenset(), True)
     assert not has_uncompared_members(facts, without="a3")
+
+
+def hashed(*hashes: int, revision: int = 100) -> EtcdFacts:
+    facts = compared(*((100, MemberDigest(reached=100, revision=revision, hash=each)) for each in hashes))
+    return facts.model_copy(update={"members": tuple(member(number + 1) for number in range(len(hashes)))})
+
+
+def outvoted(*numbers: int) -> list[MemberDoubt]:
+    return [MemberDoubt(member=f"n{n}", member_id=f"a{n}", contradiction="outvoted", revision=100) for n in numbers]
+
+
+@pytest.mark.parametrize(("named", "corrupt", "is_unattributed"), [("a3", {"a3"}, False), ("0", {"0"}, True)])
+def test_an_alarm_blames_a_listed_member_even_if_it_is_down(
+    named: str, corrupt: set[str], is_unattributed: bool
+) -> None:
+    alarms = (Alarm(member_id=named, kind="CORRUPT"), Alarm(member_id="a1", kind="NOSPACE"))
+    facts = etcd_facts(status(1), status(2), alarms=alarms)
+    assert (corrupt_members(facts), has_unattributed_corruption(facts)) == (corrupt, is_unattributed)
+
+
+def test_without_facts_nothing_is_claimed() -> None:
+    assert (corrupt_members(None), has_unattributed_corruption(None), compared_revision(None)) == (set(), False, 0)
+    assert not has_uncompared_members(None)
+    assert not has_uncompared_members(etcd_facts())
+
+
+def test_two_of_four_are_no_majority() -> None:
+    facts = hashed(7, 7, 8, 9)
+    assert (corrupt_members(facts), disputed_members(facts)) == (set(), {"a1", "a2", "a3", "a4"})
+    assert disputed_members(hashed(7, 8)) == {"a1", "a2"}
+
+
+@pytest.mark.parametrize(("listed", "failures"), [(5, ()), (0, (failure(4), failure(5)))])
+def test_members_that_are_down_still_count_as_voters(listed: int, failures: tuple[object, ...]) -> None:
+    members = tuple(member(number + 1) for number in range(listed))
+    assert not corrupt_members(hashed(7, 7, 8).model_copy(update={"members": members, "failures": failures}))
+
+
+@pytest.mark.parametrize("fields", [{"is_learner": True}, {"leader_id": "0"}, {"leader_id": "a3"}])
+def test_a_learner_or_a_member_with_another_leader_is_not_compared(fields: dict[str, object]) -> None:
+    facts = etcd_facts(at(1, 3_200, 2_750), at(2, 3_200, 2_750), at(3, 3_200, 100, **fields))
+    assert (corrupt_members(facts), members_behind(facts), has_unequal_members(facts)) == (set(), set(), False)
+
+
+@pytest.mark.parametrize(
+    ("facts", "corrupt", "remains"),
+    [
+        pytest.param(hashed(7, 7, 7), set(), False, id="it compares as equal"),
+        pytest.param(hashed(7, 7, 7, revision=99), {"a3"}, True, id="at a revision from before the difference"),
+        pytest.param(etcd_facts(), {"a3"}, True, id="no comparison"),
+        pytest.param(hashed(7, 8, 8), {"a2", "a3"}, True, id="another member has copied its data"),
+        pytest.param(etcd_facts(status(2), status(3)), set(), True, id="too few others respond"),
+    ],
+)
+def test_an_outvoted_member_stays_corrupt_until_it_compares_as_equal(
+    facts: EtcdFacts, corrupt: set[str], remains: bool
+) -> None:
+    facts, remaining = with_doubts(facts, outvoted(3))
+    assert (corrupt_members(facts), bool(remaining)) == (corrupt, remains)
+
+
+def test_a_disputed_member_is_not_corrupt() -> None:
+    disputed = outvoted(3)[0].model_copy(update={"contradiction": "disputed"})
+    assert not corrupt_members(with_doubts(etcd_facts(), [disputed])[0])
+
+
+def test_a_majority_that_was_found_to_have_lost_writes_stays_outvoted() -> None:
+    assert corrupt_members(with_doubts(etcd_facts(), outvoted(2, 3))[0]) == {"a2", "a3"}
+
+
+@pytest.mark.parametrize(
+    ("applied", "revision", "agreed", "is_behind", "has_gone_back"),
+    [
+        (3_200, 99, 100, True, True),
+        (3_200, 99, 99, True, False),
+        (3_200, 99, 101, True, False),
+        (3_199, 99, 100, False, False),
+        (3_199, 98, 100, True, True),
+        (3_201, 100, 100, False, False),
+    ],
+)
+def test_a_member_has_gone_back_if_it_lacks_writes_that_all_once_had(
+    applied: int, revision: int, agreed: int, is_behind: bool, has_gone_back: bool
+) -> None:
+    facts = etcd_facts(at(1, 3_200, 100), at(2, applied, revision))
+    assert members_behind(facts) == ({"a2"} if is_behind else set())
+    assert members_gone_back(facts, agreed) == ({"a2"} if has_gone_back else set())
+
+
+def test_members_are_compared_at_the_median_revision_of_the_voters_that_have_a_leader() -> None:
+    first, second, third = at(1, 9, 300), at(2, 9, 200), at(3, 9, 100)
+    ignored = (at(4, 9, 50, is_learner=True), at(5, 9, 50, leader_id="0"))
+    assert revision_to_compare((first, second, third, *ignored)) == revision_to_compare((first, second)) == 200
+    assert revision_to_compare((first, *ignored)) == 0
+    assert (compared_revision(hashed(7, 7)), compared_revision(hashed(7, 7, revision=0))) == (100, 0)

@@ -1,53 +1,50 @@
 """A backup's doubts, the choice of `latest`, and which backups displace which."""
 
 import random
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from datetime import timedelta
-from typing import Any
 
 import pytest
 
+from builders.listings import (
+    ACCEPTED,
+    DAMAGED,
+    EMERGENCY,
+    EMPTY,
+    FAILED,
+    FOREIGN,
+    GOOD,
+    IMPORTED,
+    INCOMPLETE,
+    NO_BUNDLE,
+    SEALED,
+    SMALL,
+    UNDONE,
+    Fields,
+    history,
+    id_of,
+    positions,
+    restored_from,
+    state,
+)
 from builders.services import START
-from holdfast.catalogue.rules.assessment import assess_backups, choose_latest, newest_with_fallbacks
+from holdfast.catalogue.rules.assessment import (
+    assess_backups,
+    choose_latest,
+    is_bumped,
+    newest_with_fallbacks,
+    own_or_imported,
+)
 from holdfast.catalogue.rules.catalog_key import catalog_key, parse_catalog_keys
 from holdfast.catalogue.rules.retention import decide
 from holdfast.catalogue.rules.suspicion import suspicions
-from holdfast.common.naming import backup_id
+from holdfast.common.naming import backup_id, merged_backup_id
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionSpec
-
-type Fields = dict[str, Any]
-
-GOOD: Fields = {}
-EMPTY: Fields = {"live_keys": 3}
-SMALL: Fields = {"live_keys": 100}
-FAILED: Fields = {"failed_drill": "a-drill"}
-NO_BUNDLE: Fields = {"bundle_gaps": "0000000a"}
-INCOMPLETE: Fields = {"incomplete": True, "gaps_digest": "0000000b"}
-SEALED: Fields = {"state": "sealed", "live_keys": 0, "resources": ""}
-DAMAGED: Fields = {"state": "damaged"}
-ACCEPTED: Fields = {"accepted": True}
-UNDONE: Fields = {"undone": True}
-
-
-def history(*changes: Fields) -> list[BackupEntry]:
-    """Return daily backups of 1,000 keys, oldest first, each with these changes."""
-    usual: Fields = {"size": 1, "state": "verified", "raw_size": 10**6, "live_keys": 1000, "resources": "ff0000"}
-    times = (START + timedelta(days=day) for day in range(len(changes)))
-    return [
-        BackupEntry(
-            cluster_id="prod-1", backup_id=backup_id(at, "recurring", ""), kind="recurring", taken_at=at, **usual | each
-        )
-        for at, each in zip(times, changes, strict=True)
-    ]
 
 
 def doubts(entries: Sequence[BackupEntry]) -> list[str]:
     return [" ".join(doubt.code for doubt in each.doubts) for each in reversed(assess_backups(entries))]
-
-
-def positions(entries: Sequence[BackupEntry], ids: Collection[str]) -> list[int]:
-    return [index for index, entry in enumerate(entries) if entry.backup_id in ids]
 
 
 def kept(entries: Sequence[BackupEntry], unknown: Sequence[int] = (), **rule: int) -> list[int]:
@@ -217,3 +214,168 @@ def test_data_that_returns_to_a_wiped_cluster_is_no_loss_but_a_second_wipe_is() 
 def test_a_missing_bundle_is_part_of_the_catalogue_key() -> None:
     entries = history(GOOD, NO_BUNDLE, NO_BUNDLE | INCOMPLETE, NO_BUNDLE | SEALED)
     assert parse_catalog_keys("prod-1", map(catalog_key, entries)).entries == tuple(reversed(entries))
+
+
+def at(revision: int) -> Fields:
+    return state(revision=revision)
+
+
+@pytest.mark.parametrize(
+    ("changes", "stale"),
+    [
+        pytest.param((at(100), at(90) | {"without_quorum": True}), [1], id="a member without a quorum"),
+        pytest.param((at(100), at(90) | EMERGENCY), [1], id="an emergency backup"),
+        pytest.param((at(100), at(90) | IMPORTED), [1], id="an import"),
+        pytest.param((at(100), at(100) | EMERGENCY), [], id="no writes since"),
+        pytest.param((at(100), at(90)), [], id="the whole cluster went back"),
+        pytest.param((at(100), at(90) | EMERGENCY | ACCEPTED), [], id="accepted"),
+        pytest.param((at(100), at(90) | EMERGENCY | restored_from(1)), [], id="restored"),
+        pytest.param((at(100), at(90) | EMERGENCY | restored_from(2)), [1], id="another one was restored"),
+        pytest.param((at(100) | UNDONE, at(90) | EMERGENCY), [], id="behind an undone one"),
+        pytest.param((at(100) | FOREIGN, at(90) | EMERGENCY), [], id="behind a foreign one"),
+        pytest.param((at(100), state(revision=90, identity="bbbbbbbb") | EMERGENCY), [], id="another cluster"),
+        pytest.param((at(100), at(0) | EMERGENCY), [], id="unknown revision"),
+        pytest.param(
+            (at(100), at(120) | IMPORTED, at(115) | IMPORTED, at(118) | EMERGENCY), [3], id="behind an import"
+        ),
+        pytest.param((at(120) | IMPORTED | {"provisional": "inexact"}, at(110) | EMERGENCY), [], id="behind a guess"),
+        pytest.param((at(120) | IMPORTED, at(105), at(110) | EMERGENCY), [], id="the cluster ran on without an import"),
+    ],
+)
+def test_a_single_copy_that_is_behind_its_predecessor_is_stale(changes: tuple[Fields, ...], stale: list[int]) -> None:
+    assert [index for index, codes in enumerate(doubts(history(*changes))) if "stale" in codes] == stale
+
+
+BEFORE, FALLEN = state(revision=100), state(100, revision=200)
+WIPED, BUMPED = state(5, identity="bbbbbbbb"), state(100, revision=10**9)
+
+
+@pytest.mark.parametrize(
+    ("changes", "hours", "is_held_back"),
+    [
+        pytest.param((BEFORE, FALLEN), 23.9, True, id="within a day"),
+        pytest.param((BEFORE, FALLEN), 24, False, id="after a day"),
+        pytest.param((BEFORE, WIPED), 9000, True, id="a wipe never settles"),
+        pytest.param((BEFORE, FALLEN | IMPORTED), 9000, True, id="nor does an import"),
+        pytest.param((BEFORE, FALLEN, WIPED), 0, False, id="a wipe followed"),
+        pytest.param((BEFORE, FALLEN, WIPED | IMPORTED), 0, True, id="another cluster's import followed"),
+        pytest.param((BEFORE, FALLEN, state(10, revision=300)), 0, True, id="another fall followed"),
+        pytest.param((BEFORE, BUMPED), 0, False, id="a restore caused it"),
+        pytest.param((BEFORE | EMERGENCY | restored_from(0), BUMPED), 0, True, id="a restore of own data hid it"),
+        pytest.param((BEFORE, FALLEN | restored_from(1)), 0, False, id="it was restored"),
+        pytest.param((BEFORE, FALLEN | {"next_restore": merged_backup_id(START, "")}), 0, False, id="a point was"),
+        pytest.param((BEFORE, FALLEN | EMERGENCY | restored_from(1)), 0, True, id="own data was"),
+        pytest.param((BEFORE, FALLEN | restored_from(9)), 0, True, id="an unknown backup was"),
+    ],
+)
+def test_a_fall_holds_latest_back_until_it_is_old_or_overtaken(
+    changes: tuple[Fields, ...], hours: float, is_held_back: bool
+) -> None:
+    second = assess_backups(history(*changes), now=START + timedelta(days=1, hours=hours))[-2]
+    assert (second.has("data_loss"), second.has("shrunk")) == (is_held_back, not is_held_back)
+
+
+def test_a_future_dated_backup_does_not_make_a_fall_old() -> None:
+    entries = history(BEFORE, FALLEN, FALLEN)
+    assert assess_backups(entries)[1].has("shrunk")
+    assert assess_backups(entries, future_dated=[id_of(2)])[1].has("data_loss")
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later", "expected"),
+    [(1, 500_000_001, True), (1, 500_000_000, False), (0, 10**9, False), (900, 800, False)],
+)
+def test_only_a_huge_step_from_a_known_revision_is_a_restore(earlier: int, later: int, expected: bool) -> None:
+    assert is_bumped(earlier, later) == expected
+
+
+@pytest.mark.parametrize(
+    ("fault", "doubt", "choice"),
+    [
+        ({"lacks_cluster": True}, "no_cluster", ACCEPTED),
+        ({"contradiction": "outvoted"}, "outvoted", restored_from(0)),
+        ({"provisional": "inexact"}, "inexact", {"restored": True}),
+    ],
+)
+def test_a_doubt_ends_when_the_user_chooses_the_backup(fault: Fields, doubt: str, choice: Fields) -> None:
+    assert (doubts(history(fault)), doubts(history(fault | choice))) == ([doubt], [""])
+
+
+@pytest.mark.parametrize(
+    ("fields", "objection"),
+    [
+        (FAILED, ""),
+        (FAILED | {"follows_passed_drill": True}, "failed its last restore drill"),
+        (FAILED | {"follows_passed_drill": True, "has_damaged_bundle": True}, ""),
+    ],
+)
+def test_latest_passes_over_a_failed_drill_only_if_that_disproves_the_data(fields: Fields, objection: str) -> None:
+    newest = assess_backups(history(GOOD, fields))[0]
+    assert (newest.objection, newest.can_be_latest) == (objection, not objection)
+
+
+def test_of_two_imports_with_one_date_the_later_import_is_latest() -> None:
+    first, second = sorted((backup_id(START, "manual", seed) for seed in "ab"), reverse=True)
+    entries = history({"backup_id": first} | IMPORTED, {"backup_id": second, "imported_at": START})
+    assert assess_backups(entries)[0].backup_id == second
+
+
+UNSEALED: Fields = SEALED | {"state": "unsealed"}
+
+
+@pytest.mark.parametrize(
+    ("older", "newer", "displaces"),
+    [
+        (GOOD, IMPORTED, False),
+        (IMPORTED, GOOD, True),
+        (IMPORTED, IMPORTED | {"has_new_keys": True}, False),
+        (NO_BUNDLE, NO_BUNDLE | {"has_damaged_bundle": True}, False),
+        (UNSEALED, NO_BUNDLE, True),
+        (UNSEALED, FAILED, False),
+        (UNSEALED, UNDONE, False),
+    ],
+)
+def test_a_backup_displaces_only_one_that_is_no_better(older: Fields, newer: Fields, displaces: bool) -> None:
+    second, first = assess_backups(history(older, newer))
+    assert second.may_displace(first) == displaces
+
+
+@pytest.mark.parametrize(("since", "expected"), [(GOOD, [0, 2]), (restored_from(1), [2]), (UNDONE, [2])])
+def test_the_record_of_differing_members_stays_until_a_restore(since: Fields, expected: list[int]) -> None:
+    assert kept(history({"has_member_doubts": True} | since, GOOD, GOOD), keep_last=1) == expected
+
+
+def test_retention_does_not_make_the_next_slightly_smaller_backup_look_like_a_loss() -> None:
+    held: Fields = {"held": True}
+    *entries, upcoming = history(held, held, held, *({"live_keys": keys} for keys in (800, 650, 520, 470)))
+    left = [entries[index] for index in kept(entries, keep_last=1)]
+    assert doubts([*left, upcoming])[-1] == ""
+
+
+@pytest.mark.parametrize(
+    ("changes", "with_bundles", "expected"),
+    [
+        pytest.param((GOOD, GOOD, GOOD), [0, 1, 2], [2], id="no doubt"),
+        pytest.param((GOOD, INCOMPLETE, UNDONE, EMERGENCY), [0, 1, 2], [0, 1, 3], id="the newest has no keys"),
+        pytest.param((GOOD, INCOMPLETE, INCOMPLETE | {"has_new_keys": True}), [0, 1, 2], [0, 1, 2], id="new keys"),
+        pytest.param((GOOD, EMERGENCY, INCOMPLETE), [0, 2], [0, 1, 2], id="the newest without a doubt has no keys"),
+        pytest.param((GOOD, {"has_new_keys": True}, IMPORTED), [], [0, 1, 2], id="an import"),
+        pytest.param((GOOD, IMPORTED, INCOMPLETE), [], [0, 1, 2], id="the newest without a doubt is an import"),
+    ],
+)
+def test_a_recovery_brings_the_best_backup_for_each_need(
+    changes: tuple[Fields, ...], with_bundles: list[int], expected: list[int]
+) -> None:
+    entries = history(*changes)
+    chosen = newest_with_fallbacks(assess_backups(entries), 1, with_bundles=[id_of(day) for day in with_bundles])
+    assert positions(entries, chosen) == expected
+
+
+def test_a_recovery_brings_the_first_backup_of_a_fall_so_that_it_stays_old() -> None:
+    entries = history(BEFORE, FALLEN, FALLEN, FALLEN)
+    assert positions(entries, newest_with_fallbacks(assess_backups(entries), 1)) == [0, 1, 3]
+
+
+def test_imports_and_foreign_backups_hide_no_alarm_unless_there_is_nothing_else() -> None:
+    own, *others = history(GOOD, IMPORTED, FOREIGN)
+    assert (own_or_imported([own, *others]), own_or_imported(others)) == ([own], others)

@@ -55,3 +55,15 @@ def test_differing_object_outranks_a_missing_one() -> None:
         compare_copies(((wanted(replication="FAILED"), None), (wanted("manifest.json"), ReplicaObject(1, SHA)))).kind
         == "differs"
     )
+
+
+def test_one_incomparable_checksum_is_enough_not_to_claim_a_comparison() -> None:
+    assert not compare_copies(((wanted(), SAME), (wanted("manifest.json", checksum=""), SAME))).compared
+
+
+@pytest.mark.parametrize(("replication", "kind"), [("PENDING", "pending"), ("COMPLETED", "missing")])
+def test_a_bundle_without_a_status_is_pending_only_while_one_of_the_files_is(replication: str, kind: str) -> None:
+    files = ((wanted("manifest.json"), SAME), (wanted(replication=replication), SAME))
+    bundle = ExpectedObject("n1/bundle.tar", 100, SHA, None)
+    assert compare_copies(files, ((bundle, None),)).kind == kind
+    assert compare_copies(files[1:], ((bundle, None),)).kind == kind

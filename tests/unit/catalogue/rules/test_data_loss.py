@@ -9,7 +9,14 @@ import pytest
 from builders.history import HISTORY_START, entry
 from builders.messages import mentions
 from holdfast.catalogue.rules.assessment import assess_backups
-from holdfast.catalogue.rules.data_loss import Sample, backups_to_sample, diagnose, loss_finding, with_last_point
+from holdfast.catalogue.rules.data_loss import (
+    Sample,
+    backups_to_sample,
+    diagnose,
+    loss_finding,
+    reaches_beyond,
+    with_last_point,
+)
 from holdfast.models.backup import BackupEntry
 from holdfast.models.continuous import LogBase, LogRange, Timeline
 from holdfast.models.data_loss import LostData
@@ -123,3 +130,48 @@ def test_the_last_point_is_recommended_only_if_the_log_is_ahead_of_the_good_back
     assert loss
     loss = with_last_point(loss, Timeline(cluster_id="prod", ranges=(logged,)))
     assert (loss.has_point, loss.after) == (has_point, hour(1.9) if has_point else hour(1))
+
+
+def log_until(end: float, last_revision: int, start: float = 0.5) -> LogRange:
+    """Return a range whose base is older than the good backup."""
+    base = LogBase(backup_id=entry(hour(start)).backup_id, revision=8000, taken_at=hour(start))
+    return LogRange(
+        timeline="20260101T000000Z-start-abcdef",
+        first_revision=8000,
+        last_revision=last_revision,
+        start=hour(start),
+        end=hour(end),
+        bases=(base,),
+    )
+
+
+@pytest.mark.parametrize(
+    ("logged", "expected"),
+    [
+        pytest.param(log_until(1.5, 9400), True, id="later writes"),
+        pytest.param(log_until(1.5, 9000), False, id="no writes"),
+        pytest.param(log_until(1.5, 8900), False, id="the snapshot is later than its id"),
+        pytest.param(log_until(1, 9400), False, id="it ends at the backup"),
+        pytest.param(log_until(1.5, 8900, start=1.2), True, id="the cluster went back after the backup"),
+    ],
+)
+def test_a_log_reaches_beyond_a_backup_only_with_a_later_state(logged: LogRange, expected: bool) -> None:
+    assert reaches_beyond(logged, GOOD[0].backup_id, 9000) == expected
+
+
+@pytest.mark.parametrize(
+    ("logged", "emptied_revision", "has_point", "after"),
+    [
+        pytest.param(log_until(1.5, 9400), 300, True, 1.5, id="it ends with the wipe"),
+        pytest.param(log_until(1.5, 9400), 9400, True, 1, id="it may run on across the loss"),
+        pytest.param(log_until(3, 9400), 300, False, 1, id="it ends after the loss"),
+        pytest.param(log_until(1.9, 9400, start=1.5), 300, False, 1, id="it starts after the good backup"),
+    ],
+)
+def test_the_log_narrows_the_time_of_a_loss_only_if_it_ends_with_it(
+    logged: LogRange, emptied_revision: int, has_point: bool, after: float
+) -> None:
+    loss = diagnosis(GOOD, EMPTY)
+    assert loss
+    loss = with_last_point(loss, Timeline(cluster_id="prod", ranges=(logged,)), emptied_revision=emptied_revision)
+    assert (loss.has_point, loss.after) == (has_point, hour(after))

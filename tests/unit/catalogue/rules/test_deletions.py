@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from holdfast.catalogue.rules.deletions import Lifetime, first_harmful_deletion
+from holdfast.catalogue.rules.deletions import Lifetime, first_harmful_deletion, start_of_sweep
 
 START = datetime(2027, 1, 1, tzinfo=UTC)
 
@@ -29,3 +29,9 @@ def test_a_sweep_begins_with_its_first_deletion_whatever_has_expired_before_or_w
 def test_the_loss_of_one_cluster_among_others_is_harmful() -> None:
     backups = [backup("a", 0), backup("a", 30), backup("b", 20, 31)]
     assert first_harmful_deletion(backups) == backups[2]
+
+
+def test_a_sweep_reaches_back_until_a_pause_of_over_an_hour() -> None:
+    deletions = [START + timedelta(minutes=minutes) for minutes in (-171, -110, -50, 5)]
+    assert start_of_sweep(START, deletions) == deletions[1]
+    assert start_of_sweep(START, deletions[:1]) == START

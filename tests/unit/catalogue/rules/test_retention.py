@@ -2,14 +2,31 @@
 
 import random
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from builders import listings
 from builders.history import HISTORY_START, KINDS, entry, every, histories, ids, specs
+from builders.listings import (
+    ACCEPTED,
+    DAMAGED,
+    EMERGENCY,
+    GOOD,
+    SEALED,
+    UNDONE,
+    Fields,
+    day,
+    id_of,
+    on_day,
+    positions,
+    state,
+)
 from builders.messages import mentions
 from holdfast.adapters.storage.base import LockState
-from holdfast.catalogue.rules.retention import decide, describe_retention, why_kept
+from holdfast.catalogue.rules.retention import decide, describe_retention, successors, why_kept
 from holdfast.catalogue.rules.suspicion import suspicions
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionRule, RetentionSpec, Verdict
@@ -266,3 +283,64 @@ def test_a_gap_and_a_failed_drill_do_not_cancel_each_others_protection() -> None
 def test_one_day_is_singular() -> None:
     spec = RetentionSpec(keep_days=1, unverified_days=1)
     assert "1 days" not in f"{describe_retention(spec)} {why_kept(spec, ('days',), 'recurring')}"
+
+
+ONLY_THE_LAST = RetentionSpec(keep_last=1, keep_at_least=1)
+
+
+def survivors(*changes: Fields, now: datetime = NOW, **facts: Any) -> list[int]:
+    """Return the positions of the daily backups that stay if the rule keeps only the newest."""
+    entries = listings.history(*changes)
+    return positions(
+        entries, {each.backup_id for each in decide(entries, ONLY_THE_LAST, now=now, **facts) if each.keep}
+    )
+
+
+@pytest.mark.parametrize("need", ["log_bases", "in_use"])
+def test_a_backup_stays_while_a_log_or_a_restore_needs_it(need: str) -> None:
+    needs: dict[str, Any] = {need: {id_of(0): "needed", id_of(1): "needed", id_of(3): "needed"}}
+    verdicts = decide(listings.history(GOOD, {"held": True}, GOOD, GOOD), ONLY_THE_LAST, now=NOW, **needs)
+    expected = [(True, False), (False, False), (True, False), (True, True)]
+    assert [(each.keep, each.reason == "needed") for each in verdicts] == expected
+
+
+@pytest.mark.parametrize(
+    ("days", "is_clock_wrong", "stays"), [(6.9, False, True), (7, False, False), (400, True, True)]
+)
+def test_an_import_stays_for_a_week_by_a_clock_that_is_right(days: float, is_clock_wrong: bool, stays: bool) -> None:
+    current = {"current": id_of(2), "future_dated": [id_of(2)] * is_clock_wrong}
+    assert (0 in survivors({"imported_at": day(9)}, GOOD, GOOD, now=day(9 + days), **current)) == stays
+
+
+@pytest.mark.parametrize(("days", "expected"), [(30, [0, 1]), (30.1, [1])])
+def test_an_emergency_backup_stays_for_thirty_days(days: float, expected: list[int]) -> None:
+    assert survivors(EMERGENCY, on_day(days)) == expected
+
+
+@pytest.mark.parametrize(("found_on", "expected"), [(13, [0, 1]), (12.9, [1])])
+def test_an_old_backup_stays_for_a_week_after_its_damage_was_found(found_on: float, expected: list[int]) -> None:
+    assert survivors(DAMAGED, on_day(20), damage_times={id_of(0): day(found_on)}) == expected
+
+
+@pytest.mark.parametrize(("fields", "expected"), [(DAMAGED, [0]), (SEALED, [0, 1])])
+def test_a_future_date_does_not_keep_a_damaged_backup(fields: Fields, expected: list[int]) -> None:
+    assert survivors(GOOD, fields, future_dated=[id_of(1)]) == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        pytest.param((ACCEPTED | {"fell_from": 5000}, ACCEPTED, ACCEPTED, GOOD), [0, 2, 3], id="an accepted fall"),
+        pytest.param((GOOD, GOOD, UNDONE, UNDONE, UNDONE), [1, 4], id="a restore"),
+        pytest.param((GOOD, UNDONE, GOOD, UNDONE), [0, 2, 3], id="two restores"),
+        pytest.param((state(revision=9), state(revision=5), GOOD, GOOD), [0, 1, 3], id="a rewind"),
+        pytest.param((state(), state(100), state(100), state(), state()), [0, 1, 4], id="a fall that has healed"),
+    ],
+)
+def test_the_backups_that_explain_a_change_outlast_the_rule(changes: tuple[Fields, ...], expected: list[int]) -> None:
+    assert survivors(*changes) == expected
+
+
+def test_a_successor_is_a_kept_backup_whose_predecessor_expires() -> None:
+    entries = listings.history(GOOD, GOOD, GOOD, GOOD, GOOD)
+    assert positions(entries, successors(entries, RetentionSpec(keep_last=2, keep_at_least=1))) == [3]

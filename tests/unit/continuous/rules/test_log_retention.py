@@ -7,10 +7,13 @@ from datetime import datetime, timedelta
 import pytest
 
 from builders.history import HISTORY_START, entry
-from holdfast.common.log_keys import log_key, parse_log_key, timeline_id
+from builders.listed_logs import ListedTimeline, minute, stored_log
+from holdfast.common.log_keys import damage_key, log_key, parse_log_key, timeline_id
 from holdfast.continuous.rules.ranges import build_timeline
-from holdfast.continuous.rules.retention import retain_log
+from holdfast.continuous.rules.retention import leftovers, log_cutoff, next_trim, retain_log
 from holdfast.models.continuous import LogBase, LogFile, LogFileKind
+from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.timeline_record import LogTrim
 
 KEEP = timedelta(hours=30)
 HOUR = timedelta(hours=1)
@@ -95,3 +98,60 @@ def test_a_base_that_failed_its_drill_replaces_no_older_one() -> None:
     ranges = build_timeline("prod", history.files, [older, newer]).ranges
     assert list(retain_log(history.files, ranges, history.now).bases) == [newer.backup_id]
     assert list(retain_log(history.files, ranges, history.now, {newer.backup_id}).bases) == [older.backup_id]
+
+
+A, B = ListedTimeline(), ListedTimeline(20, "gap", 100)
+
+
+@pytest.mark.parametrize(("now", "expected"), [(600, 240), (200, 140)])
+def test_the_window_ends_at_the_newest_backup_but_never_in_the_future(now: int, expected: int) -> None:
+    spec = ContinuousSpec(keep="1h")
+    assert log_cutoff([entry(minute(300))], spec, minute(now), 1) == minute(expected)
+    assert log_cutoff([], spec, minute(now), 1) is None
+
+
+def test_the_file_that_ends_with_the_first_base_stays() -> None:
+    files = [A.file("segment", at, at + 1) for at in range(10)]
+    plan = retain_log(files, build_timeline("prod", files, [A.base(2), A.base(4)]).ranges, minute(6))
+    assert (list(plan.bases), list(plan.expired)) == ([A.base(4).backup_id], files[:3])
+
+
+@pytest.mark.parametrize(
+    ("others", "stays"),
+    [
+        pytest.param([A.file("rollup", 0, 3), A.file("rollup", 5, 6)], True, id="one of its revisions is left"),
+        pytest.param([A.file("rollup", 0, 2), A.file("rollup", 4, 6)], False, id="only its neighbours"),
+        pytest.param([B.file("rollup", 20, 26)], False, id="the same revisions of another timeline"),
+    ],
+)
+def test_a_marker_outlives_the_revisions_that_it_marks(others: list[LogFile], stays: bool) -> None:
+    marker = A.file("mismatch", 2, 4)
+    assert set(retain_log([marker, *others], (), minute(60)).expired) == {*others, *([] if stays else [marker])}
+
+
+def test_only_damaged_files_and_their_marks_are_leftovers() -> None:
+    _, damaged = keys = A.segments(0, 2)
+    listing = stored_log([*keys, damage_key(damaged)], ()).listing
+    assert [file.key for file in leftovers(listing)] == [damaged, damage_key(damaged)]
+
+
+def trim(until: int, **revisions: int) -> LogTrim:
+    lines = {"a": A, "b": B, "gone": ListedTimeline(-60)}
+    return LogTrim(until=minute(until), revisions={lines[name].id: last for name, last in revisions.items()})
+
+
+@pytest.mark.parametrize(
+    ("previous", "cutoff", "expected"),
+    [
+        pytest.param(None, 0, None, id="nothing is old enough"),
+        pytest.param(None, 5, trim(5, a=120), id="the first"),
+        pytest.param(trim(4, a=110, b=7, gone=9), 5, trim(5, a=120, b=7), id="it moves on"),
+        pytest.param(trim(8, a=150), 5, None, id="a longer window brings nothing back"),
+        pytest.param(trim(900, a=150), 5, trim(5, a=150), id="a wrong clock wrote it"),
+    ],
+)
+def test_the_note_on_trimmed_files_never_moves_back(
+    previous: LogTrim | None, cutoff: int, expected: LogTrim | None
+) -> None:
+    expired = [A.file("segment", 1, 2), A.file("segment", 0, 1), A.file("mismatch", 0, 4)]
+    assert next_trim(previous, [*expired, B.file("segment", 20, 21)], expired, minute(cutoff), minute(60)) == expected
