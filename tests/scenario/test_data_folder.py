@@ -158,6 +158,28 @@ def test_a_folder_of_the_last_release_updates_with_a_waiting_restore(
 
 
 @pytest.mark.exhaustive
+def test_an_encrypted_copy_of_the_last_release_is_continued(cluster: KubeadmCluster, tmp_path: Path) -> None:
+    source = last_release(tmp_path / "release").folder / "layers/holdfast/src"
+    old, new = (FolderUser(tmp_path / "user", cluster.nodes, source=each) for each in (source, None))
+    old.register()
+    old.shell(f"holdfast backup run prod-1 && holdfast copy {tmp_path}/copy")
+    (held,) = old.verified_backups()
+    old.shell(f"holdfast backup hold prod-1 {held} --reason update")
+    snapshot = set((tmp_path / "copy").rglob("snapshot.db.*"))
+
+    new.shell("holdfast backup run prod-1 && holdfast copy --verify")
+
+    assert snapshot < set((tmp_path / "copy").rglob("snapshot.db.*")), "the old backup is not sent again"
+    heir = FolderUser(new.folder, cluster.nodes, tmp_path / "recovered")
+    heir.shell(f"holdfast recover --from {tmp_path}/copy --recovery-key holdfast-recovery-key.txt --yes")
+    backups = heir.json("backup list prod-1")["backups"]
+    assert [backup["backup_id"] for backup in backups if backup["held"]] == [held]
+    assert heir.verified_backups() == new.verified_backups()
+    for backup in heir.verified_backups():
+        heir.shell(f"holdfast backup verify prod-1 {backup}")
+
+
+@pytest.mark.exhaustive
 def test_a_restore_after_a_power_cut_has_emptied_files_everywhere(cluster: KubeadmCluster, tmp_path: Path) -> None:
     """It has hit the folder's signing key, a secrets bundle, and the member's write-ahead log."""
     user = backed_up(cluster, tmp_path)

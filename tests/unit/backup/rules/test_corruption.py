@@ -105,18 +105,18 @@ def test_an_alarm_blames_a_listed_member_even_if_it_is_down(
 ) -> None:
     alarms = (Alarm(member_id=named, kind="CORRUPT"), Alarm(member_id="a1", kind="NOSPACE"))
     facts = etcd_facts(status(1), status(2), alarms=alarms)
-    assert (corrupt_members(facts), has_unattributed_corruption(facts)) == (corrupt, is_unattributed)
+    assert (set(corrupt_members(facts)), has_unattributed_corruption(facts)) == (corrupt, is_unattributed)
 
 
 def test_without_facts_nothing_is_claimed() -> None:
-    assert (corrupt_members(None), has_unattributed_corruption(None), compared_revision(None)) == (set(), False, 0)
+    assert (set(corrupt_members(None)), has_unattributed_corruption(None), compared_revision(None)) == (set(), False, 0)
     assert not has_uncompared_members(None)
     assert not has_uncompared_members(etcd_facts())
 
 
 def test_two_of_four_are_no_majority() -> None:
     facts = hashed(7, 7, 8, 9)
-    assert (corrupt_members(facts), disputed_members(facts)) == (set(), {"a1", "a2", "a3", "a4"})
+    assert (set(corrupt_members(facts)), set(disputed_members(facts))) == (set(), {"a1", "a2", "a3", "a4"})
     assert disputed_members(hashed(7, 8)) == {"a1", "a2"}
 
 
@@ -129,7 +129,11 @@ def test_members_that_are_down_still_count_as_voters(listed: int, failures: tupl
 @pytest.mark.parametrize("fields", [{"is_learner": True}, {"leader_id": "0"}, {"leader_id": "a3"}])
 def test_a_learner_or_a_member_with_another_leader_is_not_compared(fields: dict[str, object]) -> None:
     facts = etcd_facts(at(1, 3_200, 2_750), at(2, 3_200, 2_750), at(3, 3_200, 100, **fields))
-    assert (corrupt_members(facts), members_behind(facts), has_unequal_members(facts)) == (set(), set(), False)
+    assert (set(corrupt_members(facts)), set(members_behind(facts)), has_unequal_members(facts)) == (
+        set(),
+        set(),
+        False,
+    )
 
 
 @pytest.mark.parametrize(
@@ -146,7 +150,7 @@ def test_an_outvoted_member_stays_corrupt_until_it_compares_as_equal(
     facts: EtcdFacts, corrupt: set[str], remains: bool
 ) -> None:
     facts, remaining = with_doubts(facts, outvoted(3))
-    assert (corrupt_members(facts), bool(remaining)) == (corrupt, remains)
+    assert (set(corrupt_members(facts)), bool(remaining)) == (corrupt, remains)
 
 
 def test_a_disputed_member_is_not_corrupt() -> None:

@@ -114,4 +114,4 @@ def test_a_restore_that_a_wrong_clock_dated_ahead_counts_from_its_upload(dated: 
     ],
 )
 def test_a_backups_files_add_to_its_entry(before: Fields, sizes: dict[str, int], added: Fields) -> None:
-    assert [with_evidence(*history(before), sizes)] == history(before | added)
+    assert [with_evidence(entry, sizes) for entry in history(before)] == history(before | added)
