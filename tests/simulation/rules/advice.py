@@ -92,8 +92,8 @@ def the_advice_loses_nothing(world: World) -> Violations:
         world.count("advice after a wipe" if etcd else "advice after an outage")
         subject = f"`holdfast {' '.join(words)}` is recommended, but"
         source = words[3:]
-        if not source:
-            reply = world.terminal.observe("restore", "plan", cluster.id)
+        if source in ((), ("--new-hosts",)):
+            reply = world.terminal.observe("restore", "plan", cluster.id, *source)
             if reply.error:
                 yield "advice-is-refused", f"{subject} {reply.error['message']}"
                 continue

@@ -139,10 +139,20 @@ def discarded_writes_are_saved(world: World, cluster: Cluster, run: str, old: Et
     if any(each.is_corrupt and each.sealed_at > last.at and not each.is_removed for each in model.backups.values()):
         return  # it has the writes, beside a wrong value
     told = [each for each in restore.approved_plan.get("findings", ()) if each["code"] == "no_emergency_snapshot"]
-    was_written_before = bool(told) and last.at < datetime.fromisoformat(restore.approved_plan["made_at"])
+    was_announced = bool(told) or _is_out_of_reach(world, cluster, restore, old)
+    was_written_before = was_announced and last.at < datetime.fromisoformat(restore.approved_plan["made_at"])
     is_accepted = "no_emergency_snapshot" in restore.approved_plan.get("allowed", ())
     if not (is_accepted or was_written_before or (told and not restore.could_check)):
         yield "unsaved-writes", f"{run} discards the writes of {last.at:%m-%d %H:%M}, which are in no backup"
+
+
+def _is_out_of_reach(world: World, cluster: Cluster, restore: Restore, data: Etcd) -> bool:
+    """Return whether no host can give up this data, and the approved plan names each of them as lost."""
+    holders = {host.name for host in cluster.hosts.values() if host.data is data}
+    readable = (world.nodes.readable_files | world.nodes.readable_logs) - world.nodes.unreachable
+    lost = (restore.approved_plan.get("lost") or {}).get("copies", ())
+    named = {copy["name"] for copy in lost if copy["condition"] in ("damaged", "unreachable")}
+    return holders <= named - readable
 
 
 def _saves_writes(restore: Restore, backup: Backup) -> bool:
