@@ -24,6 +24,7 @@ from builders.waiting import wait_for
 from holdfast.adapters.etcd import methods
 from holdfast.adapters.etcd.connection import open_channel
 from holdfast.adapters.etcd.rpc_pb2 import RangeRequest
+from holdfast.catalogue.recovery_files import keys_prefix
 from holdfast.restore.approvals.rules.gate import MAX_UNSAVED
 from holdfast_emulator.machines.kubeadm import KubeadmCluster
 
@@ -310,7 +311,6 @@ def test_the_scheduler_captures_beside_other_commands(cluster: KubeadmCluster, t
 @pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())
 def test_the_page_for_when_aws_is_down_leads_to_a_restore(cluster: KubeadmCluster, tmp_path: Path) -> None:
     old, user = backed_up(cluster, tmp_path), FolderUser(tmp_path / "new", cluster.nodes)
-    (user.folder / "old.pem").write_text(old.shell("holdfast backup signing-key"))
     cluster.writer().put(KEY.encode(), b"{}")
     section = (DOCS / "how-to/recover.md").read_text().partition("## AWS is down")[2].partition("\n## ")[0]
     export, *recover = re.findall(r"^    (.*)$", section, re.MULTILINE)
@@ -320,6 +320,8 @@ def test_the_page_for_when_aws_is_down_leads_to_a_restore(cluster: KubeadmCluste
             s3.create_bucket(Bucket=f"old-{side}")
             for path in filter(Path.is_file, (old.data / side).rglob("*")):
                 s3.put_object(Bucket=f"old-{side}", Key=str(path.relative_to(old.data / side)), Body=path.read_bytes())
+        public_key = old.shell("holdfast backup signing-key")  # a stack stores it beside the backups
+        s3.put_object(Bucket="old-snapshots", Key=f"{keys_prefix('prod-1')}old.pem", Body=public_key)
         (user.folder / ".aws").mkdir()
         (user.folder / ".aws/config").write_text(
             f"[profile copies]\naws_access_key_id = {keys['access_key']}\n"
