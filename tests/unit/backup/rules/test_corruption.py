@@ -153,6 +153,11 @@ def test_an_outvoted_member_stays_corrupt_until_it_compares_as_equal(
     assert (set(corrupt_members(facts)), bool(remaining)) == (corrupt, remains)
 
 
+def test_half_of_the_voters_do_not_uphold_a_doubt() -> None:
+    facts = etcd_facts(status(1), status(2), status(3), members=tuple(map(member, (1, 2, 3, 4))))
+    assert not corrupt_members(with_doubts(facts, outvoted(3))[0])
+
+
 def test_a_disputed_member_is_not_corrupt() -> None:
     disputed = outvoted(3)[0].model_copy(update={"contradiction": "disputed"})
     assert not corrupt_members(with_doubts(etcd_facts(), [disputed])[0])

@@ -34,6 +34,7 @@ from holdfast.catalogue.rules.assessment import (
     is_bumped,
     newest_with_fallbacks,
     own_or_imported,
+    witnesses,
 )
 from holdfast.catalogue.rules.catalog_key import catalog_key, parse_catalog_keys
 from holdfast.catalogue.rules.retention import decide
@@ -358,6 +359,9 @@ def test_retention_does_not_make_the_next_slightly_smaller_backup_look_like_a_lo
         pytest.param((GOOD, GOOD, GOOD), [0, 1, 2], [2], id="no doubt"),
         pytest.param((GOOD, INCOMPLETE, UNDONE, EMERGENCY), [0, 1, 2], [0, 1, 3], id="the newest has no keys"),
         pytest.param((GOOD, INCOMPLETE, INCOMPLETE | {"has_new_keys": True}), [0, 1, 2], [0, 1, 2], id="new keys"),
+        pytest.param(
+            (GOOD, INCOMPLETE | {"has_new_keys": True}, UNDONE, EMERGENCY), [0, 1, 2], [0, 1, 3], id="any keys"
+        ),
         pytest.param((GOOD, EMERGENCY, INCOMPLETE), [0, 2], [0, 1, 2], id="the newest without a doubt has no keys"),
         pytest.param((GOOD, {"has_new_keys": True}, IMPORTED), [], [0, 1, 2], id="an import"),
         pytest.param((GOOD, IMPORTED, INCOMPLETE), [], [0, 1, 2], id="the newest without a doubt is an import"),
@@ -379,3 +383,9 @@ def test_a_recovery_brings_the_first_backup_of_a_fall_so_that_it_stays_old() -> 
 def test_imports_and_foreign_backups_hide_no_alarm_unless_there_is_nothing_else() -> None:
     own, *others = history(GOOD, IMPORTED, FOREIGN)
     assert (own_or_imported([own, *others]), own_or_imported(others)) == ([own], others)
+
+
+@pytest.mark.parametrize(("staying", "needed"), [([2], [1]), ([0, 2], [])])
+def test_a_loss_needs_one_backup_from_before_it_to_show(staying: list[int], needed: list[int]) -> None:
+    entries = history(GOOD, GOOD, EMPTY)
+    assert positions(entries, witnesses(assess_backups(entries), [id_of(day) for day in staying])) == needed

@@ -13,6 +13,7 @@ from holdfast.catalogue.rules.backup_doubts import (
     doubt_warnings,
     passed_over_findings,
 )
+from holdfast.models.backup import ClusterWarning
 from holdfast.models.plan import refuse, warn
 
 
@@ -23,7 +24,10 @@ def test_a_doubt_opens_the_plans_summary() -> None:
 
 
 def test_a_plan_repeats_that_the_members_differed_at_the_backup() -> None:
-    warnings = (warn("clock_skew", "the clock is off"), warn("corrupt_alarm", "n2 differs"))
+    warnings = (
+        ClusterWarning(code="clock_skew", text="other"),
+        ClusterWarning(code="corrupt_alarm", text="n2 differs"),
+    )
     manifest = backup(Shape()).manifest.model_copy(update={"cluster_warnings": warnings})
     assert [finding.text.partition(": ")[2] for finding in corruption_warnings(manifest)] == ["n2 differs"]
 
@@ -51,3 +55,11 @@ def test_a_backup_has_the_clusters_keys_only_with_sound_bundles_of_its_own() -> 
     without_bundles = replace(chosen, manifest=chosen.manifest.model_copy(update={"bundles": ()}))
     others = (without_bundles, replace(chosen, plan=None), replace(chosen, has_damaged_bundle=True))
     assert [each.has_keys for each in (chosen, *others)] == [True, False, False, False]
+
+
+def test_a_backups_cluster_is_known_only_from_its_verification() -> None:
+    chosen = backup(Shape())
+    assert chosen.verified
+    database = chosen.verified.database.model_copy(update={"cluster_uid": "uid"})
+    verified = replace(chosen, verified=chosen.verified.model_copy(update={"database": database}))
+    assert (verified.cluster_uid, replace(chosen, verified=None).cluster_uid) == ("uid", "")

@@ -55,6 +55,8 @@ LOST: dict[str, tuple[list[Backup], Sample | None]] = {
     "not backed up since": ([GOOD], live(20_000, 250, "new")),
     "a small cluster, not backed up since": ([backup(1, 2000, 400, "old")], live(300, 290, "new", secrets=0)),
     "reinstalled and refilled": ([GOOD], live(3000, 950, "new", secrets=5)),
+    "the revision has caught up, but the keys have not": ([GOOD, EMPTY], live(20_000, 250)),
+    "refilled since the wipe was backed up": ([GOOD, EMPTY], live(20_000, 990, "new", secrets=5)),
     "only the revision is known": ([GOOD], live(300, None)),
     "only the revision is known, and it has grown": ([GOOD, EMPTY], live(5000, None)),
     "wiped again after a restore": ([GOOD, backup(2, 300, 250, "new", undone=True)], live(1, 0)),
@@ -62,6 +64,7 @@ LOST: dict[str, tuple[list[Backup], Sample | None]] = {
 }
 NOT_LOST: dict[str, tuple[list[Backup], Sample | None]] = {
     "no backup": ([], live(1, 0)),
+    "only damaged backups": ([backup(1, 9000, 1000, "old", state="damaged")], live(1, 0)),
     "healthy": ([GOOD], live(9500, 1010, "old")),
     "a mass deletion": ([GOOD, backup(2, 9900, 100, "old", secrets=0)], live(9950, 100, "old", secrets=0)),
     "a mass deletion without UIDs": ([backup(1, 9000, 1000), backup(2, 9001, 0)], live(9001, 0)),
@@ -175,3 +178,16 @@ def test_the_log_narrows_the_time_of_a_loss_only_if_it_ends_with_it(
     assert loss
     loss = with_last_point(loss, Timeline(cluster_id="prod", ranges=(logged,)), emptied_revision=emptied_revision)
     assert (loss.has_point, loss.after) == (has_point, hour(after))
+
+
+def test_a_wipe_after_a_recent_fall_goes_back_only_to_the_fall() -> None:
+    fallen = backup(2, 9500, 100, "old", lasting_keys=100)
+    loss = diagnosis(GOOD, fallen, now=live(5, 3, "new"))
+    assert loss
+    assert loss.last_good == fallen[0].backup_id
+
+
+@pytest.mark.parametrize(("keys", "is_lost"), [(750, False), (749, True), (1333, False), (1334, True)])
+def test_an_earlier_identity_is_a_manual_restore_only_with_about_its_keys(keys: int, is_lost: bool) -> None:
+    reinstalled = backup(2, 90_000, 5000, "new", accepted=True)
+    assert bool(diagnosis(GOOD, reinstalled, now=live(9100, keys, "old"))) == is_lost

@@ -344,3 +344,10 @@ def test_the_backups_that_explain_a_change_outlast_the_rule(changes: tuple[Field
 def test_a_successor_is_a_kept_backup_whose_predecessor_expires() -> None:
     entries = listings.history(GOOD, GOOD, GOOD, GOOD, GOOD)
     assert positions(entries, successors(entries, RetentionSpec(keep_last=2, keep_at_least=1))) == [3]
+
+
+@pytest.mark.parametrize(("rule", "at_least"), [(2, 1), (1, 2)])
+def test_an_unknown_backup_expires_only_behind_enough_known_ones(rule: int, at_least: int) -> None:
+    entries, spec = listings.history(GOOD, GOOD, GOOD, GOOD), RetentionSpec(keep_last=rule, keep_at_least=at_least)
+    verdicts = decide(entries, spec, now=NOW, unknown=[id_of(0), id_of(2)])
+    assert positions(entries, removed(list(verdicts))) == [0]

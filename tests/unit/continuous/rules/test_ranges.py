@@ -38,6 +38,11 @@ def test_a_marker_cuts_out_exactly_its_revisions(marked: list[tuple[int, int]], 
     assert periods(build_timeline(CLUSTER, files, [A.base(at) for at in (2, 4, 6, 8)])) == expected
 
 
+def test_a_marker_counts_although_an_earlier_one_has_outlived_its_files() -> None:
+    files = [*segments(A, *range(3, 10)), A.file("mismatch", 0, 2), A.file("mismatch", 6, 8)]
+    assert periods(build_timeline(CLUSTER, files, [A.base(4), A.base(8)])) == "4-6, 6-8 mismatch, 8-10"
+
+
 def test_a_marker_in_the_middle_of_a_rollup_leaves_the_points_up_to_its_base() -> None:
     files = [A.file("rollup", 0, 10), A.file("mismatch", 4, 6)]
     assert periods(build_timeline(CLUSTER, files, [A.base(2), A.base(4), A.base(6)])) == "2-4, 4-6 mismatch, 6-10"

@@ -78,12 +78,24 @@ ONE_TIMELINE = {
     "and its base is gone": (log(WHOLE[4:], 9, trim=trim(7, 4)), "7-9 no_base, 9-10"),
     "the clock was set back": (log(WHOLE, 2, 8, state=A.state(10, corrected_at=minute(6))), "2-6"),
     "to before its base": (log(WHOLE, 2, state=A.state(10, corrected_at=minute(1))), ""),
+    "the record outlives the clock's correction": (
+        log(WHOLE, 2, 8, state=None, records=[A.record(2).model_copy(update={"corrected_at": minute(6)})]),
+        "2-6",
+    ),
+    "the log has overtaken a stray timeline": (
+        log([*WHOLE, ListedTimeline(5, "gap").idle_segment(5, 5)], 2, state=None),
+        "2-10",
+    ),
     "a slow capture left a stray timeline": (log([*WHOLE, AFTER_GAP.idle_segment(20, 20)], 2), "2-10"),
 }
 ENDED = [A.record(2, end=(10, "gap"))]
 BRIEF_RESTORE = ListedTimeline(12, "restore", 200)
 TWO_TIMELINES = {
     "a gap": (continued(log(WHOLE, 2), AFTER_GAP, 22), "2-10, 10-22 gap, 22-30"),
+    "a timeline without a backup, a head or a record": (
+        continued(log(WHOLE, 2), AFTER_GAP, state=None),
+        "2-10, 10- gap",
+    ),
     "no backup since": (continued(log(WHOLE, 2), AFTER_GAP), "2-10, 10- gap"),
     "a restore": (continued(log(WHOLE, 2), AFTER_RESTORE, 22), "2-10, 10-22 restore, 22-30"),
     "that was a wipe": (
@@ -116,6 +128,7 @@ TWO_TIMELINES = {
 UNSIGNED_ROLLUP = A.key("rollup", 0, 6)
 SIGNATURES = {
     "the head vouches for the segments": (log(WHOLE, 2), "2-10"),
+    "also after a roll-up": (log([*A.signed_rollup(0, 4), *WHOLE[4:]], 2), "2-10"),
     "a capture has not finished": (log(A.segments(0, 11), 2), "2-10"),
     "nor did it when the timeline ended": (
         continued(log([*A.signed_rollup(0, 10), *A.segments(10, 11)], 2, records=ENDED), AFTER_GAP, 22),
@@ -160,6 +173,13 @@ def test_the_records_follow_the_log_and_outlive_its_files_until_they_expire() ->
     lost = continued(log([], records=ENDED), AFTER_GAP, 22)
     assert find_recoverable(lost).records == (first, second)
     assert find_recoverable(replace(lost, trim=trim(10, 10))).records == (second,)
+
+
+def test_a_timeline_that_began_while_the_clock_was_ahead_precedes_the_corrected_one() -> None:
+    ahead, corrected = ListedTimeline(900, "gap", 300), ListedTimeline(20, "clock", 400)
+    record = ahead.record(900).model_copy(update={"corrected_at": minute(20)})
+    stored = continued(log([*WHOLE, *ahead.segments(900, 902)], 2), corrected, 22, records=[A.record(2), record])
+    assert [each.timeline for each in find_recoverable(stored).records] == [A.id, ahead.id, corrected.id]
 
 
 def test_a_record_takes_over_what_retention_has_trimmed() -> None:

@@ -1,6 +1,7 @@
 """Which of the nodes' data a restore reads, and which of it may be its source."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -8,9 +9,10 @@ import pytest
 from builders.etcd_facts import etcd_facts, status
 from builders.listings import DAMAGED, GOOD, Fields, history, state
 from builders.node_copies import node_copy
-from builders.restore_shapes import Shape, backup, observed_cluster
+from builders.restore_shapes import Shape, backup, observed_cluster, request
 from holdfast.catalogue.rules.assessment import assess_backups
 from holdfast.distributions import distribution_of
+from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.backup import MemberDoubt
 from holdfast.models.etcd import Alarm, MemberStatus
 from holdfast.models.node import NodeEtcd
@@ -27,9 +29,13 @@ from holdfast.restore.source.rules.source_plan import (
     newest_copy,
     other_histories,
     predict_source,
+    with_overrides,
+    without_own_data,
 )
 
 PLANNER = distribution_of("kubeadm").planner
+# Like OpenShift's planner, whose choice of a survivor needs that distribution's surveys.
+VENDOR: Any = SimpleNamespace(restores_own_data=False, restores_stopped_data=True, quorum_survivor=lambda _: "n1")
 
 
 def cluster(*statuses: MemberStatus, wal_size: int = 1000, **changes: Any) -> ObservedCluster:
@@ -151,3 +157,37 @@ def test_the_newest_sound_copy_of_every_other_history_is_kept(is_split: bool, ex
 @pytest.mark.parametrize(("kind", "expected"), [("wal", [True, True, False]), ("file", [False, True, False])])
 def test_only_a_log_has_the_data_of_a_member_that_is_behind_it(kind: Any, expected: list[bool]) -> None:
     assert [is_saved_in(RestoreSource(kind=kind, revision=50), revision) for revision in (49, 50, 51)] == expected
+
+
+@pytest.mark.parametrize(
+    ("observed", "stored", "kind"),
+    [
+        pytest.param(cluster(alone(1, 900)), 900, "vendor", id="a member survives"),
+        pytest.param(cluster(alone(1, 900)), 901, None, id="it is behind the backup"),
+        pytest.param(cluster(status(1), status(2), status(3)), 900, None, id="the cluster works"),
+        pytest.param(cluster(), 900, "wal", id="all have stopped"),
+        pytest.param(cluster(wal_size=0), 900, None, id="and have no logs"),
+        pytest.param(cluster(alone(1, 900), alone(2, 800), **doubt("outvoted")), 700, "member", id="one is corrupt"),
+    ],
+)
+def test_a_vendors_script_gets_only_a_running_member_that_has_kept_up(
+    observed: ObservedCluster, stored: int, kind: str | None
+) -> None:
+    source = predict_source(VENDOR, observed, OwnHistory(revision=stored)).source
+    assert (source and source.kind) == kind
+
+
+def test_without_sound_data_on_the_nodes_only_a_restore_that_allows_it_uses_a_backup() -> None:
+    stored = RestoreSource(kind="backup", backup=backup(Shape()).manifest.backup_id)
+    unnamed = request(backup=None)
+    assert without_own_data(unnamed, stored, ["n1 is damaged"]).rejected == ("n1 is damaged",)
+    with pytest.raises(RefusedError, match="n1 is damaged"):
+        without_own_data(request(backup=None, quorum=True), stored, ["n1 is damaged"])
+    with pytest.raises(PermanentError, match="no_verified_backup"):
+        without_own_data(unnamed, None, [])
+
+
+def test_an_alternative_inherits_only_the_overrides_that_are_about_the_machines() -> None:
+    source = RestoreSource(kind="wal", alternatives=("restore",))
+    allowing = request(allow=("cluster_healthy", "no_emergency_snapshot"))
+    assert with_overrides(source, allowing).alternatives == ("restore --allow cluster_healthy",)
