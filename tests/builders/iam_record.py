@@ -151,12 +151,19 @@ def _parsed(document: Any) -> Mapping[str, Any]:
     return dict(json.loads(unquote(document)) if isinstance(document, str) else document)
 
 
+def _has_all(deployed: list[Mapping[str, Any]], declared: list[Statement]) -> bool:
+    """Return whether the declared statements' actions occur among the deployed ones, in their order."""
+    actions = (tuple(as_list(each["Action"])) for each in deployed)
+    return all(statement.actions in actions for statement in declared)
+
+
 def _paired(owner: str, documents: list[Mapping[str, Any]]) -> Iterator[tuple[Grant, str]]:
     """Pair declared and deployed statements, skipping those that the stack omits because their condition is false."""
     declared: list[Statement] = [each for each in statements() if each.owner == owner]
     real = [each for document in documents for each in as_list(document["Statement"]) if each["Effect"] == "Allow"]
-    for statement in declared:
-        if statement.optional and (not real or tuple(as_list(real[0]["Action"])) != statement.actions):
+    for position, statement in enumerate(declared):
+        required = [each for each in declared[position + 1 :] if not each.optional]
+        if statement.optional and not (_has_all(real[:1], [statement]) and _has_all(real[1:], required)):
             continue
         deployed = real.pop(0)
         assert tuple(as_list(deployed["Action"])) == statement.actions, owner

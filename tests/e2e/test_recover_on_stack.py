@@ -28,6 +28,7 @@ from doubles.memory_signing import MemorySigningKey
 from e2e.test_restore_on_stack import CLUSTER, HEALTHY, Restores, name_of
 from holdfast.adapters.signing.public_keys import pem
 from holdfast.catalogue.holds import hold
+from holdfast.catalogue.recovery_files import keys_prefix
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
 from holdfast.fleet.registry.clusters import remove_cluster
@@ -106,7 +107,6 @@ def operator(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Operator:
     monkeypatch.chdir(tmp_path)
-    Path("old.pem").write_text(pem(OLD_KEY.public_key()))
     Path("config").write_text("[profile copies]\naws_access_key_id = test\naws_secret_access_key = test\n")
     monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
@@ -154,12 +154,13 @@ def lose_stack(restores: Restores, operator: Operator, target: Any) -> dict[str,
 
 
 def old_signatures(objects: dict[str, bytes]) -> dict[str, bytes]:
-    """Sign the manifests as another stack would have."""
+    """Sign the manifests as another stack would have, and store its public key beside them."""
     signatures = {}
     for key in (each for each in objects if each.endswith("manifest.sig")):
         digest = hashlib.sha256(objects[key.replace(".sig", ".json")]).digest()
         changes = {"key": OLD_KEY.name, "signature": base64.b64encode(OLD_KEY.sign(digest)).decode()}
         signatures[key] = json.dumps(json.loads(objects[key]) | changes).encode()
+        signatures[f"{keys_prefix(CLUSTER)}old.pem"] = pem(OLD_KEY.public_key()).encode()
     return signatures
 
 
