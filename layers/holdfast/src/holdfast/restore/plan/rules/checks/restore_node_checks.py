@@ -281,7 +281,7 @@ def check_unlisted_members(observed: ObservedCluster) -> Iterator[Finding]:
     if names:
         yield warn(
             "nodes_missing",
-            f"etcd has members on nodes that are not in the cluster file: {', '.join(names)}",
+            f"etcd has members on nodes that are unreachable or not in the cluster file: {', '.join(names)}",
             "Shut those members down: Holdfast will neither stop them nor include them in the restored cluster.",
         )
 
