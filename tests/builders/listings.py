@@ -39,6 +39,10 @@ def state(keys: int = 1000, *, revision: int = 0, identity: str = "aaaaaaaa") ->
     return {"live_keys": keys, "lasting_keys": keys, "revision": revision, "identity": identity}
 
 
+def at(revision: int) -> Fields:
+    return state(revision=revision)
+
+
 def restored_from(number: int) -> Fields:
     return {"next_restore": id_of(number)}
 

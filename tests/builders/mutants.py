@@ -20,6 +20,7 @@ from mutmut.mutation.mutators import mutation_operators
 from mutmut.state import state
 from mutmut.workers import isolation
 
+# Importing these paths from the package would load it before mutmut has replaced it.
 PROJECT = Path(__file__).resolve().parents[2]
 _COPY = PROJECT / ".build/mutants"
 _SOURCE = Path("layers/holdfast/src")

@@ -8,6 +8,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from holdfast.adapters.storage.memory import MemoryBucket, StoredObject
+from holdfast.models.evidence import InstallationFacts
+
+WITH_COPIES = InstallationFacts(copy_bucket="copies", copy_region="eu-north-1", copy_account="444455556666")
 
 
 @dataclass

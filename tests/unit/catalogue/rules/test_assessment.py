@@ -21,6 +21,7 @@ from builders.listings import (
     SMALL,
     UNDONE,
     Fields,
+    at,
     history,
     id_of,
     positions,
@@ -215,10 +216,6 @@ def test_data_that_returns_to_a_wiped_cluster_is_no_loss_but_a_second_wipe_is() 
 def test_a_missing_bundle_is_part_of_the_catalogue_key() -> None:
     entries = history(GOOD, NO_BUNDLE, NO_BUNDLE | INCOMPLETE, NO_BUNDLE | SEALED)
     assert parse_catalog_keys("prod-1", map(catalog_key, entries)).entries == tuple(reversed(entries))
-
-
-def at(revision: int) -> Fields:
-    return state(revision=revision)
 
 
 @pytest.mark.parametrize(

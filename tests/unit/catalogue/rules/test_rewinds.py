@@ -11,6 +11,7 @@ from builders.listings import (
     IMPORTED,
     UNDONE,
     Fields,
+    at,
     history,
     id_of,
     on_day,
@@ -21,10 +22,6 @@ from builders.listings import (
 from holdfast.catalogue.rules.rewinds import find_rewinds, kept_for_rewinds, newest_undisputed, predecessors_of
 
 OUTVOTED: Fields = {"contradiction": "outvoted"}
-
-
-def at(revision: int) -> Fields:
-    return state(revision=revision)
 
 
 @pytest.mark.parametrize(

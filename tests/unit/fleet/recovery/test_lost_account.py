@@ -10,7 +10,7 @@ import pytest
 
 from builders.captured_cluster import HOUR, CapturedCluster, captured_cluster, content_at, content_of
 from builders.continuous_log import CLUSTER
-from builders.replication import Replication
+from builders.replication import WITH_COPIES, Replication
 from builders.services import MemoryServices
 from holdfast.continuous.points import resolve_point
 from holdfast.continuous.rollup import roll_up
@@ -25,7 +25,6 @@ from holdfast.models.evidence import InstallationFacts
 from holdfast.runs.audit.recording import reconcile, record_configuration
 from holdfast.runs.audit.trail import entries
 
-WITH_COPIES = InstallationFacts(copy_bucket="copies", copy_region="eu-north-1", copy_account="444455556666")
 ACCESS_FILE = AccessSpec.model_validate(
     {"people": [{"name": "anna", "roles": ["admin"], "iam": ["arn:aws:iam::123456789012:user/anna"]}]}
 )

@@ -4,17 +4,15 @@ from datetime import timedelta
 
 import pytest
 
+from builders.replication import WITH_COPIES
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from holdfast.adapters.storage.memory import MemoryBucket
 from holdfast.common.naming import cluster_file_key
 from holdfast.models.access import AccessSpec
 from holdfast.models.audit import ACCESS, Configuration
-from holdfast.models.evidence import InstallationFacts
 from holdfast.runs.audit.recording import expected_subjects, reconcile, record_configuration
 from holdfast.runs.audit.trail import entries
-
-WITH_COPIES = InstallationFacts(copy_bucket="copies", copy_region="eu-north-1", copy_account="444455556666")
 
 
 def rewritten_after(hours: int, services: MemoryServices, subject: str) -> list[bool]:
