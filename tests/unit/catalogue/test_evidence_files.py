@@ -13,7 +13,7 @@ from builders.services import MemoryServices
 from holdfast.catalogue.assessment import find_latest
 from holdfast.catalogue.catalog import list_backups
 from holdfast.catalogue.drill_records import write_record
-from holdfast.catalogue.evidence import mark_foreign
+from holdfast.catalogue.evidence import carry_over_markers, mark_foreign
 from holdfast.catalogue.holds import hold, hold_of, unhold
 from holdfast.fleet.status.freshness import check_freshness
 from holdfast.models.backup import BackupEntry, Hold
@@ -34,6 +34,15 @@ def test_a_hold_outlives_the_catalogue_until_it_is_released() -> None:
     assert (found.held_by, found.reason) == ("anna", "audit")
     unhold(services, CLUSTER, backup)
     assert [entry.held for entry in rebuilt(services)] == [False]
+
+
+def test_a_check_does_not_bring_back_a_hold_that_is_released_meanwhile() -> None:
+    services, _, backup = restorable_cluster()
+    hold(services, CLUSTER, backup)
+    listed = list_backups(services.reader, CLUSTER)
+    unhold(services, CLUSTER, backup)
+    assert carry_over_markers(services, listed) == []
+    assert hold_of(services, CLUSTER, backup) is None
 
 
 def test_a_foreign_backup_stays_foreign_until_it_is_accepted() -> None:

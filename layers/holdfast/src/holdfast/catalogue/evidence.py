@@ -81,6 +81,8 @@ def carry_over_markers(services: Services, entries: Sequence[BackupEntry]) -> li
     for entry in marked:
         keys = {file: backup_key(entry.cluster_id, entry.backup_id, file) for file in evidence_files(entry)}
         missing = [file for file, key in keys.items() if key not in stored]
+        if HELD in missing and read_or_none(services.reader, hold_key(entry.cluster_id, entry.backup_id)) is None:
+            missing.remove(HELD)  # it was released after the listing
         acceptance = _read(services.reader, entry, ACCEPTED, Acceptance) if entry.fell_from else None
         if acceptance and not acceptance.fell_from:
             missing.append(ACCEPTED)
