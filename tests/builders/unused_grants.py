@@ -112,7 +112,6 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "read when a listing is inconclusive (tests/unit/fleet/status/test_freshness.py, test_damage.py)",
         timing_dependent=True,
     ),
-    UnusedGrant("(AmazonQAnswer|ChatWorker)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
     UnusedGrant(
         "(AmazonQAnswer|ChatWorker)Role",
         "states:GetExecutionHistory",
@@ -216,7 +215,6 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "if a scheduled check finds resources gone, or a backup missing from the catalogue",
         timing_dependent=True,
     ),
-    UnusedGrant("EvidenceRole", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
     UnusedGrant("BreakGlassRole", "s3:PutObject", ".*/removals/.*", "records removals; its retention run has none"),
     UnusedGrant(
         "CheckFreshnessRole",
@@ -225,7 +223,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "records alerts and damage, if a cluster is late or has lost objects by then",
         timing_dependent=True,
     ),
-    UnusedGrant("(Api|CheckFreshness)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
+    UnusedGrant(".*", "s3:ListBucket", "Replica(Snapshots|Secrets)BucketArn", "only with copies"),
     UnusedGrant(
         "ClusterAccessPolicy", "ssm:CancelCommand", ".*", "runs that are stopped here reach their nodes over SSH"
     ),
@@ -278,12 +276,18 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "for a corrupt member or bundle (tests/unit/backup/test_member_doubts.py, tests/simulation)",
         timing_dependent=True,
     ),
-    UnusedGrant("BackupCompareRole", "s3:GetObject", r".*/comparison\.json", "to date a member's corruption"),
+    UnusedGrant(
+        "(BackupCompare|BackupStarted|RestoreStarted)Role",
+        "s3:GetObject",
+        r".*/comparison\.json",
+        "to date a member's corruption",
+    ),
     UnusedGrant(
         "CheckFreshnessRole",
         "s3:(Get|Put)Object",
         r".*/(held|accepted)\.json|.*\.hold",
         "for the markers of earlier releases (tests/unit/catalogue/test_evidence_files.py)",
+        timing_dependent=True,
     ),
     UnusedGrant("BackupCompareRole", "s3:PutObject", r".*\.mismatch", "for a log that contradicts a snapshot"),
     UnusedGrant("BackupRetainRole", "s3:DeleteObjectVersion", ".*/log/.*", "when a log is older than an hour"),

@@ -118,8 +118,9 @@ def test_auditor_can_read_metadata(product: Product, backup: str) -> None:
         services.restore_executions.view("no-such-run")
     assert services.clusters.get(CLUSTER).id == CLUSTER
     assert services.schedules.get(CLUSTER) is None
-    with raises_not_found("object_not_found"):  # a backup over the etcd transport has no runbook
-        services.reader.read(f"{CLUSTER}/{backup}/runbook.md")
+    for name in ("runbook.md", "functions.sh"):  # a backup over the etcd transport has no runbook
+        with raises_not_found("object_not_found"):
+            services.reader.read(f"{CLUSTER}/{backup}/{name}")
     assert plan_retention(services, CLUSTER).plan.removals == ()
     assert [each.cluster_id for each in check_freshness(services, [CLUSTER]).clusters] == [CLUSTER]
     _describe_stack(product, "person-auditor")
