@@ -81,16 +81,16 @@ def carry_over_markers(services: Services, entries: Sequence[BackupEntry]) -> li
     for entry in marked:
         keys = {file: backup_key(entry.cluster_id, entry.backup_id, file) for file in evidence_files(entry)}
         missing = [file for file, key in keys.items() if key not in stored]
-        if HELD in missing and read_or_none(services.reader, hold_key(entry.cluster_id, entry.backup_id)) is None:
-            missing.remove(HELD)  # it was released after the listing
         acceptance = _read(services.reader, entry, ACCEPTED, Acceptance) if entry.fell_from else None
         if acceptance and not acceptance.fell_from:
             missing.append(ACCEPTED)
-        if missing and backup_key(entry.cluster_id, entry.backup_id, MANIFEST) in stored:
-            for file in missing:
-                services.writer.put(keys[file], _carried_content(services, entry, file, acceptance))
-            carried.append(entry.backup_id)
-    return carried
+        if backup_key(entry.cluster_id, entry.backup_id, MANIFEST) not in stored:
+            continue
+        for file in missing:
+            if content := _carried_content(services, entry, file, acceptance):
+                services.writer.put(keys[file], content)
+                carried.append(entry.backup_id)
+    return list(dict.fromkeys(carried))
 
 
 def _stored_keys(reader: ObjectReader, entries: Sequence[BackupEntry]) -> set[str]:
@@ -100,9 +100,11 @@ def _stored_keys(reader: ObjectReader, entries: Sequence[BackupEntry]) -> set[st
     return {info.key for prefix in prefixes for info in reader.list(prefix)}
 
 
-def _carried_content(services: Services, entry: BackupEntry, file: str, acceptance: Acceptance | None) -> bytes:
+def _carried_content(services: Services, entry: BackupEntry, file: str, acceptance: Acceptance | None) -> bytes | None:
+    """Return None for a hold that was released after the listing."""
     if file == HELD:
-        return read_or_none(services.reader, hold_key(entry.cluster_id, entry.backup_id)) or _NO_DETAILS
+        marker = read_or_none(services.reader, hold_key(entry.cluster_id, entry.backup_id))
+        return None if marker is None else marker or _NO_DETAILS
     if file != ACCEPTED:
         return _NO_DETAILS
     # It names no author, because no role may read an acceptance's marker.
