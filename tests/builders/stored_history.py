@@ -13,6 +13,7 @@ from holdfast.common.naming import (
     DAMAGED,
     MANIFEST,
     RUNBOOK,
+    RUNBOOK_FUNCTIONS,
     SNAPSHOT,
     VERIFIED,
     backup_key,
@@ -24,8 +25,8 @@ from holdfast.models.backup import BackupEntry
 CLUSTER = "prod-1"
 _FILES = {
     "unsealed": (SNAPSHOT,),
-    "sealed": (SNAPSHOT, MANIFEST, RUNBOOK),
-    "verified": (SNAPSHOT, MANIFEST, VERIFIED, RUNBOOK),
+    "sealed": (SNAPSHOT, MANIFEST, RUNBOOK, RUNBOOK_FUNCTIONS),
+    "verified": (SNAPSHOT, MANIFEST, VERIFIED, RUNBOOK, RUNBOOK_FUNCTIONS),
     "damaged": (SNAPSHOT, MANIFEST, DAMAGED),
 }
 

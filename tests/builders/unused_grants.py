@@ -223,7 +223,12 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "records alerts and damage, if a cluster is late or has lost objects by then",
         timing_dependent=True,
     ),
-    UnusedGrant(".*", "s3:ListBucket", "Replica(Snapshots|Secrets)BucketArn", "only with copies"),
+    UnusedGrant(
+        "AuditorPolicy|(AmazonQAnswer|Api|ChatWorker|CheckFreshness|Evidence)Role",
+        "s3:ListBucket",
+        "Replica(Snapshots|Secrets)BucketArn",
+        "only with copies",
+    ),
     UnusedGrant(
         "ClusterAccessPolicy", "ssm:CancelCommand", ".*", "runs that are stopped here reach their nodes over SSH"
     ),
