@@ -53,6 +53,22 @@ def test_backups_removed_by_retention_are_shown_as_removed() -> None:
     assert days(nights(0), tuple(a_run(days_ago) for days_ago in range(5))).strip() == "rrrrv"
 
 
+@pytest.mark.parametrize("change", [{"status": "failed"}, {"figures": None}])
+def test_a_run_that_verified_no_backup_leaves_a_gap(change: dict[str, Any]) -> None:
+    run = a_run(1).model_copy(update={"outcome": succeeded(**change)})
+    assert days(nights(2, 0), (run,)).strip() == "v-v"
+
+
+def test_an_import_fills_no_gap() -> None:
+    imported = nights(1)[0].model_copy(update={"backup_id": a_run(1).backup_id, "imported_at": NOW})
+    assert days([*nights(2, 0), imported], (a_run(1),)).strip() == "v-v"
+
+
+def test_a_first_run_that_started_late_within_its_window_counts_as_due() -> None:
+    late = run_record("late", status="failed", backup_id=None, started_at=NIGHT + timedelta(minutes=20))
+    assert days([], (late,), cron="0 3 * * *", flexible_minutes=30).strip() == "-"
+
+
 def test_days_before_the_first_backup_are_unknown() -> None:
     assert days(nights(2, 0)) == "       v-v"
 
@@ -76,6 +92,9 @@ def test_schedule_counts_from_the_first_run() -> None:
         (DAILY | {"paused": True}, "v........."),
         ({"cron": "0 18 * * *"}, "v--------."),  # today's backup is not due yet
         ({"cron": "30 11 * * *", "flexible_minutes": 0}, "v--------."),  # today's backup is running
+        ({"cron": "0 10 * * *", "flexible_minutes": 0}, "v---------"),
+        ({"cron": "0 10 * * *", "flexible_minutes": 90}, "v--------."),  # today's backup may have started late
+        ({"cron": "0 0 * * MON", "flexible_minutes": 0}, "v..-......"),  # midnight belongs to the day that it begins
         ({"rate": "1 day"}, "v---------"),
         ({"rate": "7 days"}, "v......---"),
     ],

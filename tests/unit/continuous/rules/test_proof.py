@@ -1,11 +1,13 @@
 """When the log is compared with a backup, from which base, and how long its end has been unsigned."""
 
+from datetime import timedelta
+
 import pytest
 
 from builders.listed_logs import CLUSTER, ListedTimeline, minute
 from builders.restore_shapes import Shape, backup
 from holdfast.continuous.rules.heads import old_heads
-from holdfast.continuous.rules.proof import find_base, has_reached, survey_log
+from holdfast.continuous.rules.proof import find_base, has_reached, survey_log, wait_for_capture
 from holdfast.continuous.rules.ranges import build_timeline
 from holdfast.models.continuous import LogFile, Timeline, TimelineHead
 
@@ -21,6 +23,22 @@ def test_the_comparison_waits_for_a_capture_that_has_the_snapshot_or_followed_it
     manifest = manifest.model_copy(update={"snapshot": snapshot})
     assert has_reached(A.state(at, revision=manifest.database.revision + further), manifest) == expected
     assert not has_reached(None, manifest)
+
+
+@pytest.mark.parametrize(
+    ("captured", "now", "seconds"),
+    [
+        pytest.param(10, 10, 70, id="one interval, and the time that a capture takes"),
+        pytest.param(9, 10, 10, id="it is due"),
+        pytest.param(12, 12, 20, id="two captures have not reached the snapshot"),
+        pytest.param(13, 13, 0, id="the time is up"),
+        pytest.param(4, 10, 0, id="captures have stopped"),
+        pytest.param(None, 10, 0, id="they never began"),
+    ],
+)
+def test_the_comparison_waits_for_at_most_two_captures(captured: int | None, now: int, seconds: int) -> None:
+    capture = A.state(captured) if captured else None
+    assert wait_for_capture(capture, timedelta(minutes=1), minute(10), minute(now)) == seconds
 
 
 def test_a_backup_is_compared_with_the_previous_one_even_without_writes_between_them() -> None:

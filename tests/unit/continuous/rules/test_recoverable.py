@@ -70,6 +70,12 @@ ONE_TIMELINE = {
         "2-6 no_base, 6-10",
     ),
     "all bases are gone": (log(WHOLE), "2- no_base"),
+    "only the record is left": (log([], 2, state=None), "2- missing"),
+    "the capture that reached the base is gone": (log(WHOLE, records=[A.record(11)]), "10- missing"),
+    "the base is damaged, and ended after the last capture": (
+        log(WHOLE, records=[A.record(11)], damaged_backups=[minute(9)]),
+        "10- no_base",
+    ),
     "the log contradicts a backup": (log([*WHOLE, A.key("mismatch", 2, 6)], 2, 6), "2-2, 2-6 mismatch, 6-10"),
     "a proof found damage somewhere": (log(WHOLE, 2, 6, proofs=[proof(6)]), "2-2, 2-6 damaged, 6-10"),
     "the file that it blamed was stored again": (log(WHOLE, 2, 6, proofs=[proof(6, damaged_files=["key"])]), "2-10"),
@@ -108,6 +114,16 @@ TWO_TIMELINES = {
         continued(log([*WHOLE, *BRIEF_RESTORE.segments(12, 14)], 2), AFTER_GAP, 22),
         "2-10, 10-22 restore, 22-30",
     ),
+    "a wipe outweighs a restore": (
+        continued(
+            log([*WHOLE, *BRIEF_RESTORE.segments(12, 14)], 2), AFTER_RESTORE, 22, after_data_loss=[BRIEF_RESTORE.id]
+        ),
+        "2-10, 10-22 data_loss, 22-30",
+    ),
+    "damage in the second one leaves the first one whole": (
+        continued(log([*WHOLE, damage_key(AFTER_GAP.key("segment", 24, 25))], 2), AFTER_GAP, 22),
+        "2-10, 10-22 gap, 22-24, 24- damaged",
+    ),
     "the recorded reason stays": (
         continued(log(WHOLE, 2, records=[A.record(2, (10, "upgrade"))]), AFTER_GAP, 22),
         "2-10, 10-22 upgrade, 22-30",
@@ -123,6 +139,30 @@ TWO_TIMELINES = {
     "the first one is gone": (continued(log([], 2, records=ENDED), AFTER_GAP, 22), "2-10 missing, 10-22 gap, 22-30"),
     "it has expired": (continued(log([], records=ENDED), AFTER_GAP, 22, trim=trim(15, 10)), "15-22 gap, 22-30"),
     "and so has the gap": (continued(log([], records=ENDED), AFTER_GAP, 22, trim=trim(25, 10)), "22-30"),
+    "a restore expires with the timeline that it began": (
+        continued(
+            log([], records=[A.record(2, (10, "restore")), BRIEF_RESTORE.record(13, (14, "gap"))]),
+            AFTER_GAP,
+            22,
+            trim=trim(15, 10),
+        ),
+        "15-22 gap, 22-30",
+    ),
+    "the second one lost its start unrecorded": (
+        stored_log(
+            AFTER_GAP.segments(26, 30),
+            [AFTER_GAP.base(27)],
+            state=AFTER_GAP.state(30, after=None),
+            records=ENDED,
+            trim=trim(25, 10),
+        ),
+        "25-27 missing, 27-30",
+    ),
+    "the first one had no backup": (continued(log(WHOLE, records=()), AFTER_GAP, 22), "22-30"),
+    "the first one is gone, and had none": (
+        continued(log([], records=[ENDED[0].model_copy(update={"since": None})]), AFTER_GAP, 22),
+        "10-22 gap, 22-30",
+    ),
     "only the second is left": (continued(log([], records=()), AFTER_GAP, 22, trim=trim(15, 10)), "15-22 gap, 22-30"),
 }
 UNSIGNED_ROLLUP = A.key("rollup", 0, 6)

@@ -23,7 +23,15 @@ from builders.node_copies import node_copy
 from holdfast.catalogue.rules.assessment import assess_backups
 from holdfast.continuous.rules.ranges import build_timeline
 from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
-from holdfast.restore.source.rules.rivals import Rival, rival_backups, rivals_in_log, rivals_on_nodes, with_rival
+from holdfast.models.salvage import SalvageReport
+from holdfast.restore.source.rules.rivals import (
+    OTHER_HISTORY_GAP,
+    Rival,
+    rival_backups,
+    rivals_in_log,
+    rivals_on_nodes,
+    with_rival,
+)
 
 CHOSEN = node_copy("n1", 50)
 FROM_NODE = RestoreSource(kind="file", node="n1", backup=CHOSEN.backup_id)
@@ -127,3 +135,11 @@ def test_a_rival_with_writes_of_its_own_is_lost_and_offered_first() -> None:
     assert source.alternatives == (f"{rival.name}: {rival.command}", "another")
     assert ["may have" in text for text in source.diverged] == [True, False]
     assert rival.command.startswith("holdfast backup verify")
+
+
+def test_a_rival_withdraws_the_claim_that_the_logs_lost_nothing_and_says_so_once() -> None:
+    source = FROM_NODE.model_copy(update={"salvage": SalvageReport(base="n1", base_revision=40, revision=50)})
+    for node in ("n2", "n3"):
+        source = with_rival(source, Rival(node, "restore", node_copy(node, 45)), 45, is_proved=True)
+        assert source.salvage
+        assert (source.salvage.gap, source.copies[0].name) == (OTHER_HISTORY_GAP, node)

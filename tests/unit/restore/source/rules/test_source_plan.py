@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from builders.changes import restore_plan
 from builders.etcd_facts import etcd_facts, status
 from builders.listings import DAMAGED, GOOD, Fields, history, state
 from builders.node_copies import node_copy
@@ -16,7 +17,8 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.backup import MemberDoubt
 from holdfast.models.etcd import Alarm, MemberStatus
 from holdfast.models.node import NodeEtcd
-from holdfast.models.restore_source import OwnHistory, RestoreSource, SourceSearch
+from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
+from holdfast.models.salvage import SalvageReport
 from holdfast.restore.inspection.rules.observed_cluster import ObservedCluster
 from holdfast.restore.source.rules.source_plan import (
     assessment_problem,
@@ -25,10 +27,13 @@ from holdfast.restore.source.rules.source_plan import (
     is_saved_in,
     logs_on_nodes,
     may_pass_over_newer_data,
+    needs_source,
     newer_data_findings,
     newest_copy,
     other_histories,
     predict_source,
+    salvage_of,
+    with_copied_files,
     with_overrides,
     without_own_data,
 )
@@ -152,6 +157,46 @@ def test_the_newest_sound_copy_of_every_other_history_is_kept(is_split: bool, ex
     )
     search = SourceSearch(copies=(chosen, node_copy("n2", 45), *others), is_split=is_split)
     assert [copy.node for copy in other_histories(search, chosen)] == expected
+
+
+def test_the_logs_vouch_only_for_their_own_revision_and_history() -> None:
+    chosen, report = node_copy("n1", 50), SalvageReport(base="n1", base_revision=40, revision=50)
+    search = SourceSearch(copies=(chosen, node_copy("n2", 45)), salvage=report)
+    assert (salvage_of(search, chosen), salvage_of(search, search.copies[1])) == (report, None)
+    assert salvage_of(SourceSearch(copies=search.copies), chosen) is None
+
+    forked = salvage_of(SourceSearch(copies=(chosen, node_copy("n2", 45, history=1)), salvage=report), chosen)
+    assert forked
+    assert (forked.diverged, "n2" in forked.gap) == (("n2",), True)
+
+
+@pytest.mark.parametrize(
+    ("copies", "log_problems", "levels", "saved"),
+    [
+        pytest.param([node_copy("n1", 5), node_copy("n2", 6)], [], [], 1, id="all were read"),
+        pytest.param([node_copy("n1", 5)], ["n1 is full"], ["warn"], 0, id="a log was not"),
+        pytest.param([node_copy("n1", None, problem="failed", is_unread=True)], [], ["warn"], None, id="none was"),
+        pytest.param([node_copy("n1", 5, problem="is damaged")], [], ["info"], 0, id="damaged, but saved"),
+    ],
+)
+def test_a_plan_names_the_newest_saved_file_and_warns_about_those_that_were_not_saved(
+    copies: list[NodeCopy], log_problems: list[str], levels: list[str], saved: int | None
+) -> None:
+    plan = with_copied_files(restore_plan(revision=100), copies, log_problems)
+    assert [finding.level for finding in plan.findings if finding.code == "no_emergency_snapshot"] == levels
+    assert plan.emergency == (None if saved is None else copies[saved].backup_id)
+
+
+@pytest.mark.parametrize(("revision", "warnings"), [(5, 0), (101, 1)])
+def test_a_saved_file_that_is_ahead_of_the_named_backup_is_pointed_out_once(revision: int, warnings: int) -> None:
+    copies = [node_copy("n1", revision)]
+    plan = with_copied_files(with_copied_files(restore_plan(revision=100), copies), copies)
+    assert [finding.code for finding in plan.findings].count("newer_on_nodes") == warnings
+
+
+@pytest.mark.parametrize(("changes", "expected"), [({}, False), ({"backup": None}, True)])
+def test_a_source_is_looked_for_only_if_the_request_names_none(changes: dict[str, Any], expected: bool) -> None:
+    assert needs_source(PLANNER, request(**changes)) == expected
 
 
 @pytest.mark.parametrize(("kind", "expected"), [("wal", [True, True, False]), ("file", [False, True, False])])
