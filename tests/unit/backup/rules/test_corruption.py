@@ -158,6 +158,12 @@ def test_half_of_the_voters_do_not_uphold_a_doubt() -> None:
     assert not corrupt_members(with_doubts(facts, outvoted(3))[0])
 
 
+def test_an_outvoted_member_that_is_not_compared_does_not_taint_the_majority() -> None:
+    facts = hashed(7, 7, 7, 8)
+    facts = facts.model_copy(update={"statuses": (*facts.statuses, status(5, leader=0))})
+    assert corrupt_members(with_doubts(facts, outvoted(5))[0]) == {"a4", "a5"}
+
+
 def test_a_disputed_member_is_not_corrupt() -> None:
     disputed = outvoted(3)[0].model_copy(update={"contradiction": "disputed"})
     assert not corrupt_members(with_doubts(etcd_facts(), [disputed])[0])

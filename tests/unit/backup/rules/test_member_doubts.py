@@ -47,6 +47,12 @@ OUTVOTED, DISPUTED = "outvoted", "disputed"
         pytest.param(
             comparison(8, 7, 8, 8), doubts(n3=OUTVOTED), {"n2": OUTVOTED, "n3": OUTVOTED}, id="its data has spread"
         ),
+        pytest.param(
+            comparison(9, 7, 8, 8),
+            doubts(n3=OUTVOTED),
+            {"n1": DISPUTED, "n2": OUTVOTED, "n3": OUTVOTED},
+            id="and the snapshot agrees with nobody",
+        ),
         pytest.param(comparison(9, 7, 7, 7), doubts(n3=OUTVOTED), {}, id="all members agree, without the snapshot"),
         pytest.param(comparison(7, 7, 7, 7), doubts(100, n3=OUTVOTED), {}, id="it agrees again"),
         pytest.param(

@@ -13,6 +13,7 @@ from builders.listings import (
     GOOD,
     IMPORTED,
     INCOMPLETE,
+    SEALED,
     SMALL,
     UNDONE,
     Fields,
@@ -424,3 +425,18 @@ def test_the_baseline_starts_at_the_last_acceptance_in_the_clusters_own_line(fla
 def test_keys_that_expire_by_themselves_are_not_lasting() -> None:
     database = summary(events=700, leases=5, secrets=30).model_copy(update={"live_keys": 735})
     assert count_lasting_keys(database) == 30
+
+
+@pytest.mark.parametrize(
+    "latest",
+    [
+        pytest.param([entry(7, size=2_000_000), entry(8, 800, 2_000_000)], id="a defragmentation, then a clean-up"),
+        pytest.param([entry(7, 800), entry(8, 800, 2_000_000)], id="a clean-up, then a defragmentation"),
+    ],
+)
+def test_two_harmless_changes_do_not_add_up_to_a_loss(latest: list[BackupEntry]) -> None:
+    assert not data_losses([*week(), *latest])
+
+
+def test_a_backup_that_was_not_verified_is_not_taken_for_an_empty_one() -> None:
+    assert not data_losses(history(GOOD, SEALED, GOOD))

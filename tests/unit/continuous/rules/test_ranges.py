@@ -75,3 +75,9 @@ def test_a_backup_that_is_dated_ahead_of_the_others_is_no_base(store_lag: int, e
         for index, each in enumerate(entries)
     }
     assert without_misdated(entries, uploads) == [entries[index] for index in expected]
+
+
+def test_the_first_backup_does_not_set_the_stores_clock() -> None:
+    entries = [entry(minute(at)) for at in (1000, 10)]
+    uploads = {backup_key(CLUSTER, each.backup_id, MANIFEST): minute(10 * index) for index, each in enumerate(entries)}
+    assert without_misdated(entries, uploads) == entries[1:]

@@ -8,13 +8,14 @@ import pytest
 
 from builders.changes import restore_plan
 from builders.etcd_facts import etcd_facts, status
-from builders.listings import DAMAGED, GOOD, Fields, history, state
+from builders.listings import DAMAGED, GOOD, Fields, day, history, state
 from builders.node_copies import node_copy
 from builders.restore_shapes import Shape, backup, observed_cluster, request
 from holdfast.catalogue.rules.assessment import assess_backups
 from holdfast.distributions import distribution_of
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.backup import MemberDoubt
+from holdfast.models.data_loss import LossOnNodes
 from holdfast.models.etcd import Alarm, MemberStatus
 from holdfast.models.node import NodeEtcd
 from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
@@ -130,6 +131,22 @@ def test_if_the_revision_proves_nothing_only_known_members_count(members: tuple[
 )
 def test_damage_or_a_wipe_rules_a_nodes_data_out_but_a_fall_does_not(fields: Fields, is_rejected: bool) -> None:
     assert bool(assessment_problem(assess_backups(history(state(), fields))[0])) == is_rejected
+
+
+def test_a_member_that_a_restore_abandoned_is_not_read() -> None:
+    observed = cluster(alone(1, 900))
+    observed = replace(observed, etcds=(observed.etcds[0].model_copy(update={"abandoned": True}),))
+    assert [data.node for data in (*data_on_nodes(observed), *logs_on_nodes(observed))] == ["n2", "n3"] * 2
+
+
+def test_a_member_that_runs_on_emptied_data_is_not_read() -> None:
+    loss = LossOnNodes(cluster_id="prod-1", after=day(0), before=day(1), evidence="", command="")
+    assert [data.node for data in data_on_nodes(cluster(status(1), status(2), lost_data=loss))] == ["n3"]
+
+
+def test_one_error_about_damage_rules_a_running_database_out() -> None:
+    damaged = alone(1, 900).model_copy(update={"errors": ("no leader", "database disk image is malformed")})
+    assert predict_source(PLANNER, cluster(damaged), OwnHistory()).rejected == ("n1 has a damaged database",)
 
 
 def test_the_newest_readable_copy_is_saved_whatever_its_problem() -> None:
