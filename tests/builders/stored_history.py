@@ -13,7 +13,6 @@ from holdfast.common.naming import (
     DAMAGED,
     MANIFEST,
     RUNBOOK,
-    RUNBOOK_FUNCTIONS,
     SNAPSHOT,
     VERIFIED,
     backup_key,
@@ -25,8 +24,8 @@ from holdfast.models.backup import BackupEntry
 CLUSTER = "prod-1"
 _FILES = {
     "unsealed": (SNAPSHOT,),
-    "sealed": (SNAPSHOT, MANIFEST, RUNBOOK, RUNBOOK_FUNCTIONS),
-    "verified": (SNAPSHOT, MANIFEST, VERIFIED, RUNBOOK, RUNBOOK_FUNCTIONS),
+    "sealed": (SNAPSHOT, MANIFEST, RUNBOOK),
+    "verified": (SNAPSHOT, MANIFEST, VERIFIED, RUNBOOK),
     "damaged": (SNAPSHOT, MANIFEST, DAMAGED),
 }
 

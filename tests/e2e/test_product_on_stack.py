@@ -26,7 +26,7 @@ from holdfast.catalogue.holds import hold, lock_statuses, unhold
 from holdfast.catalogue.removal import remove_backup
 from holdfast.catalogue.retention import plan_retention
 from holdfast.catalogue.signing import load_signed
-from holdfast.common.naming import SNAPSHOT, backup_key, bundle_key, scheduled_run_id
+from holdfast.common.naming import RUNBOOK_FUNCTIONS, SNAPSHOT, backup_key, bundle_key, scheduled_run_id
 from holdfast.errors import RefusedError
 from holdfast.fleet.status.status import fleet_status
 from holdfast.models.audit import Configuration
@@ -145,6 +145,7 @@ def test_retention_removes_expired_backups_from_both_buckets_unless_held_or_lock
     # A raw size of 0 keeps any backup from looking suspicious. The unsealed entry is a leftover.
     history = [each.model_copy(update={"raw_size": 0}) for each in (locked, held, expired)]
     write_backups(services.writer, secrets, [*history, at(HISTORY_START + 3 * DAY, "unsealed")])
+    services.writer.put(backup_key("pruned", expired.backup_id, RUNBOOK_FUNCTIONS), b"")
     until = now().replace(microsecond=0) + DAY
     services.locks.lock(backup_key("pruned", locked.backup_id, SNAPSHOT), "governance", until)
     secrets.put(bundle_key("pruned", at(HISTORY_START + DAY / 2).backup_id, "n1"), b"alone")
