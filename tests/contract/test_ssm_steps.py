@@ -392,7 +392,9 @@ def test_step_script_contains_no_systems_manager_placeholders() -> None:
     assert "{{" not in programs.script("step")
 
 
-def test_an_expedited_poll_seals_the_secrets_and_waits_for_the_result(ssm: SsmScene) -> None:
+def test_an_expedited_poll_seals_the_secrets_and_waits_for_the_result(machine: Node, tmp_path: Path) -> None:
     command = Command('. ./secrets; echo "${#word}"', secrets={"word": SecretStr("swordfish")}, poll_wait_s=60)
-    assert isinstance(ssm.transport().run(ssm.node.name, "patient", command), Running)
-    assert expedite(ssm.transport()).run(ssm.node.name, "expedited", command) == CommandResult(0, "9\n")
+    # At real speed: a busy node needs seconds to generate its key, and a command that expires ends the wait.
+    with over_ssm(tmp_path, machine) as ssm:
+        assert isinstance(ssm.transport().run(ssm.node.name, "patient", command), Running)
+        assert expedite(ssm.transport()).run(ssm.node.name, "expedited", command) == CommandResult(0, "9\n")
