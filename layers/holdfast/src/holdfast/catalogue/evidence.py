@@ -86,11 +86,14 @@ def carry_over_markers(services: Services, entries: Sequence[BackupEntry]) -> li
             missing.append(ACCEPTED)
         if backup_key(entry.cluster_id, entry.backup_id, MANIFEST) not in stored:
             continue
-        for file in missing:
-            if content := _carried_content(services, entry, file, acceptance):
-                services.writer.put(keys[file], content)
-                carried.append(entry.backup_id)
-    return list(dict.fromkeys(carried))
+        contents = {
+            keys[file]: content for file in missing if (content := _carried_content(services, entry, file, acceptance))
+        }
+        for key, content in contents.items():
+            services.writer.put(key, content)
+        if contents:
+            carried.append(entry.backup_id)
+    return carried
 
 
 def _stored_keys(reader: ObjectReader, entries: Sequence[BackupEntry]) -> set[str]:
